@@ -7,16 +7,22 @@
 //! | [`EditRules::shows_in_pods`], [`EditRules::is_of_own_object`], [`is_description`] | is reverted |
 //! | none | is in doubt |
 //!
+//! Lock files and the tests of a chart go with the other edits.
 //! For the only edit of a commit, [`EditRules::can_stand_alone`] is enough.
 //!
 //! With one edit in doubt, nothing stays, and a person decides about the whole revert. The same
 //! holds if the edits that would stay can do harm:
-//! [`PlannedRevert::breaks_references`], [`PlannedRevert::releases_dependents`].
+//! [`PlannedRevert::breaks_references`], [`PlannedRevert::releases_dependents`],
+//! [`restores_removed_name`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::edits::{CommitEdit, DocumentName, EditPlace, FileChange, FileText, documents, edits_in, is_encrypted};
+use super::edits::{
+    CommitEdit, DocumentName, EditPlace, FileChange, FileText, PathCommit, documents, edits_in, is_encrypted,
+};
+use super::files::{is_never_deployed, locked_chart};
 use super::identify::GuiltyCommits;
+use super::names::restores_removed_name;
 use super::undo::undo_all;
 use super::words::{LiveChange, without_comments};
 use crate::api::Version;
@@ -25,7 +31,7 @@ use crate::manifest::is_manifest;
 use crate::manifest::workload::followed::used_by_pods;
 use crate::object::{Object, ObjectKey};
 use crate::render::CHART_FILE;
-use crate::text::{names_data_store, names_prompt, some_of};
+use crate::text::{names_data_store, some_of};
 
 const WORKLOAD_KINDS: [&str; 5] = ["CronJob", "DaemonSet", "Deployment", "Job", "StatefulSet"];
 
@@ -53,6 +59,12 @@ pub(crate) struct FailedApp {
     /// The files outside of `revertPaths` that have changed since its tool's last passed check.
     /// `None`: the tool does not wait for the verdict.
     pub(crate) held: Option<BTreeSet<TreePath>>,
+    /// What the guilty commits change in manifests outside of `revertPaths`.
+    pub(crate) elsewhere: Vec<PathCommit>,
+    /// Their files in the directories `ci` and `tests` of a chart.
+    pub(crate) chart_tests: BTreeSet<TreePath>,
+    /// Why the failure does not justify a revert, whatever the edits are.
+    pub(crate) doubt: Option<String>,
     /// Whether a checksum shows that a Secret has changed too.
     has_other_secrets: bool,
 }
@@ -66,7 +78,15 @@ impl FailedApp {
             object.set(&["spec", "template"], version.pod_template());
             objects.extend(used_by_pods(&object));
         }
-        Self { change, objects, held: None, has_other_secrets: failed.has_other_secrets(stable) }
+        Self {
+            change,
+            objects,
+            held: None,
+            doubt: None,
+            elsewhere: Vec::new(),
+            chart_tests: BTreeSet::new(),
+            has_other_secrets: failed.has_other_secrets(stable),
+        }
     }
 }
 
@@ -86,23 +106,33 @@ impl GuiltyCommits {
             Some(files) => Vec::from_iter(files.iter().filter(|file| is_manifest(file)).map(TreePath::as_str)),
             None => vec!["unknown files (the repository is too large to compare)"],
         };
-        let doubt = match self.attribute(app) {
+        let of_edits = match self.attribute(app) {
             Ok(revert) => {
-                match revert.breaks_references(&outside).or_else(|| revert.releases_dependents(app, &outside)) {
-                    Some(doubt) => doubt,
-                    None => return revert,
+                let harm = revert
+                    .breaks_references(&outside)
+                    .or_else(|| revert.releases_dependents(app, &outside))
+                    .or_else(|| restores_removed_name(&revert.files, &app.elsewhere));
+                if harm.is_none() && app.doubt.is_none() {
+                    return revert;
                 }
+                harm
             }
-            Err(doubt) if app.has_other_secrets => format!("{doubt}, and a revert could restore a revoked key"),
-            Err(doubt) => doubt,
+            Err(doubt) if app.has_other_secrets => Some(format!("{doubt}, and a revert could restore a revoked key")),
+            Err(doubt) => Some(doubt),
         };
+        let doubt = Vec::from_iter(app.doubt.clone().into_iter().chain(of_edits)).join("; ");
         PlannedRevert { files: self.files.clone(), kept: Vec::new(), doubt: Some(doubt) }
     }
 
     /// The revert without the edits of other workloads, or the edits in doubt.
     fn attribute(&self, app: &FailedApp) -> Result<PlannedRevert, String> {
-        let edits = edits_in(&self.files);
-        let shown = edits.iter().filter(|edit| app.change.overlap(edit) > 0).map(|edit| &edit.place).collect();
+        let is_shown =
+            |edit: &CommitEdit| app.change.overlap(edit) > 0 || app.change.has_entry(&self.files[&edit.place.file]);
+        let edits = without_companions(edits_in(&self.files), |edit| {
+            let file = &edit.place.file;
+            (app.chart_tests.contains(file) || is_never_deployed(file)) && !is_shown(edit)
+        });
+        let shown = edits.iter().filter(|edit| is_shown(edit)).map(|edit| &edit.place).collect();
         let rules = EditRules { app, files: &self.files, edits: &edits, shown };
         let mut revert = PlannedRevert { files: self.files.clone(), kept: Vec::new(), doubt: None };
         let mut undone = Vec::new();
@@ -132,6 +162,17 @@ impl GuiltyCommits {
         let places = some_of(by_document.flat_map(describe));
         Err(format!("Serin cannot tell whether to undo the edit of {places}"))
     }
+}
+
+/// Leaves out the undeployed edits, and the lock files of edited dependencies, if others remain.
+fn without_companions(all: Vec<CommitEdit>, is_undeployed: impl Fn(&CommitEdit) -> bool) -> Vec<CommitEdit> {
+    let dependencies =
+        all.iter().map(|edit| &edit.place).filter(|place| place.keys.first().is_some_and(|key| key == "dependencies"));
+    let charts =
+        BTreeSet::from_iter(dependencies.filter_map(|place| place.file.as_str().strip_suffix(place.file_name())));
+    let is_generated = |edit: &CommitEdit| locked_chart(&edit.place.file).is_some_and(|chart| charts.contains(chart));
+    let others = Vec::from_iter(all.iter().filter(|edit| !is_generated(edit) && !is_undeployed(edit)).cloned());
+    if others.is_empty() { all } else { others }
 }
 
 struct EditRules<'a> {
@@ -229,7 +270,7 @@ fn describe(edits: &[&CommitEdit]) -> Vec<String> {
     edits.iter().map(|edit| edit.place.to_string()).collect()
 }
 
-/// It changes only comments, a Markdown page, or the metadata of a chart.
+/// It changes only comments, a file that is not deployed, or the metadata of a chart.
 fn is_description(edit: &CommitEdit) -> bool {
     let place = &edit.place;
     let is_comment = edit
@@ -237,9 +278,8 @@ fn is_description(edit: &CommitEdit) -> bool {
         .as_str()
         .zip(edit.new.as_str())
         .is_some_and(|(old, new)| !edit.is_scalar() && without_comments(old) == without_comments(new));
-    let is_page = place.file_name().ends_with(".md") && !names_prompt(place.file.as_str());
     let is_metadata = place.file_name() == CHART_FILE && place.keys.first().is_some_and(|key| key != "dependencies");
-    is_comment || is_page || is_metadata
+    is_comment || is_never_deployed(&place.file) || is_metadata
 }
 
 impl PlannedRevert {

@@ -78,6 +78,11 @@ impl CommitEdit {
         !self.place.keys.is_empty() && !is_long(&self.old) && !is_long(&self.new)
     }
 
+    /// Whether it is the `inner` edit, in a file that may have more keys around it.
+    pub(super) fn contains(&self, inner: &Self) -> bool {
+        self.old == inner.old && self.new == inner.new && self.place.keys.ends_with(&inner.place.keys)
+    }
+
     /// Whether it turns replicas or autoscaling off, as a team does to let Serin run the pods.
     pub(super) fn is_scale_to_zero(&self) -> bool {
         let key = self.place.keys.join(".").to_lowercase();
@@ -126,6 +131,14 @@ pub(super) fn edits_between(file: &TreePath, before: &FileText, after: &FileText
     }
     // SOPS rewrites its metadata with each edit.
     edits.retain(|edit| edit.place.keys.first().is_none_or(|key| key != "sops"));
+    edits
+}
+
+/// The edits between two values that are in no file.
+pub(super) fn edits_of_value(old: &Value, new: &Value) -> Vec<CommitEdit> {
+    let place = EditPlace { file: TreePath::new(""), document: DocumentName::default(), keys: Vec::new() };
+    let mut edits = Vec::new();
+    add_edits(place, Some(old), Some(new), &mut edits);
     edits
 }
 
@@ -179,7 +192,7 @@ pub(super) fn documents(file: &TreePath, text: Option<&[u8]>) -> Option<BTreeMap
     Some(documents)
 }
 
-fn file_name(file: &TreePath) -> &str {
+pub(super) fn file_name(file: &TreePath) -> &str {
     file.as_str().rsplit('/').next().unwrap_or_default()
 }
 

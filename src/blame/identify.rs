@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use super::edits::{CommitEdit, EditPlace, FileChange, PathCommit, edits_in};
+use super::files::may_be_deployed;
 use super::undo::undo;
 use super::words::LiveChange;
 use crate::ids::{CommitSha, TreePath};
@@ -56,6 +57,14 @@ pub(crate) struct GuiltyCommits {
     pub(super) evidence: Vec<CommitEdit>,
     /// Whether only their place in the history links them to the version.
     pub(crate) is_inferred: bool,
+    /// Whether each overwrites the values of the one before, so that only the newest is left.
+    pub(crate) is_one_change: bool,
+}
+
+impl GuiltyCommits {
+    pub(crate) fn files(&self) -> impl Iterator<Item = &TreePath> {
+        self.files.keys()
+    }
 }
 
 /// Successive edits of one value, as a single edit.
@@ -77,7 +86,7 @@ impl PathHistory {
             return Err(self.uncertain(&ages));
         }
         let commits = self.commits_at(&ages);
-        Ok(GuiltyCommits { age, commits, files, evidence, is_inferred })
+        Ok(GuiltyCommits { age, commits, files, evidence, is_inferred, is_one_change: self.is_one_change(&ages) })
     }
 
     /// Values from several commits count only if the tool has named them all.
@@ -118,17 +127,23 @@ impl PathHistory {
         if deployed.is_empty() {
             return Err(self.uncertain(&self.suspects(&self.possible)));
         }
-        let edits = Vec::from_iter(deployed.iter().map(|age| self.suspected_edits(*age)));
+        if self.is_one_change(&deployed) { Ok(deployed) } else { Err(self.uncertain(&deployed)) }
+    }
+
+    fn is_one_change(&self, ages: &Ages) -> bool {
+        let edits = Vec::from_iter(ages.iter().map(|age| self.suspected_edits(*age)));
         let places =
             BTreeSet::from_iter(edits.iter().map(|edits| Vec::from_iter(edits.iter().map(|edit| &edit.place))));
-        let is_one_change = edits.len() == 1 || places.len() == 1 && edits.iter().flatten().all(CommitEdit::is_scalar);
-        if is_one_change { Ok(deployed) } else { Err(self.uncertain(&deployed)) }
+        edits.len() == 1 || places.len() == 1 && edits.iter().flatten().all(CommitEdit::is_scalar)
     }
 
     /// In a history of all files: why another deployed edit is as likely as the `guilty` ones.
     pub(crate) fn rival_of(&self, guilty: &GuiltyCommits, change: &LiveChange) -> Option<Suspects> {
-        let is_rival =
-            |edit: &CommitEdit| !guilty.files.contains_key(&edit.place.file) && change.is_explained_by([edit]);
+        let is_rival = |edit: &CommitEdit| {
+            may_be_deployed(&edit.place.file)
+                && !guilty.files.contains_key(&edit.place.file)
+                && change.is_explained_by([edit])
+        };
         self.deployed.clone().map(|age| &self.commits[age]).find_map(|other| {
             let file = other.edits().into_iter().find(is_rival)?.place.file;
             let suspects = guilty.commits.iter().filter(|commit| **commit != other.commit).chain([&other.commit]);

@@ -2,6 +2,7 @@
 
 use super::edits::{CommitEdit, PathCommit, edits_between};
 use super::identify::{GuiltyCommits, PathHistory};
+use super::words::LiveChange;
 use crate::ids::{AgentKey, CommitSha};
 
 /// How often the same edit is reverted. With a random value in the template, each push of an image
@@ -25,6 +26,23 @@ impl PathHistory {
             }
         }
         guilty.evidence.iter().all(|edit| edit.is_undone_by(&since))
+    }
+
+    /// One of several commits behind a `change` that was undone after the version had `appeared`.
+    pub(crate) fn undone_part(&self, change: &LiveChange, appeared: &CommitSha) -> Option<CommitSha> {
+        let appeared = self.commits.iter().position(|known| known.commit == *appeared)?;
+        self.possible.clone().filter(|age| *age >= appeared).find_map(|age| {
+            let commit = &self.commits[age];
+            let part = GuiltyCommits {
+                age,
+                commits: Vec::new(),
+                files: commit.files.clone()?,
+                evidence: commit.edits().into_iter().filter(|edit| change.overlap(edit) > 0).collect(),
+                is_inferred: false,
+                is_one_change: true,
+            };
+            (self.is_undone(&part) && !self.is_undone_at(appeared, &part)).then(|| commit.commit.clone())
+        })
     }
 
     /// Whether the failed values have come back after a revert.

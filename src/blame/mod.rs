@@ -7,17 +7,21 @@
 //! |---|---|
 //! | `commits` | reads the files that a commit changes. The other files are pure |
 //! | `edits` | the changed values in a file |
+//! | `files` | the files that are generated, or not deployed |
 //! | `words` | whether an edit shows in the pods |
 //! | `identify` | the rules that find the guilty commits |
 //! | `attribute` | the rules that attribute an edit to a workload, and decide whether a person must review it |
+//! | `names` | whether a revert restores a name that is gone |
 //! | `undo` | reverts a file that has later edits |
 //! | `later` | what later commits have done: reverts, returns and retries |
 
 mod attribute;
 mod commits;
 mod edits;
+mod files;
 mod identify;
 mod later;
+mod names;
 #[cfg(test)]
 pub(crate) mod tests;
 mod undo;
@@ -26,6 +30,7 @@ mod words;
 pub(crate) use attribute::{FailedApp, PlannedRevert};
 pub(crate) use commits::ChangedPaths;
 pub(crate) use edits::{CommitEdit, FileChange, FileText, PathCommit, is_documentation, is_encrypted};
+pub(crate) use files::{may_define_names, tested_chart};
 pub(crate) use identify::{GuiltyCommits, PathHistory, Suspects};
 pub(crate) use later::cites_rollback;
 pub(crate) use words::LiveChange;

@@ -9,9 +9,10 @@ use std::sync::{Arc, LazyLock};
 use regex::Regex;
 use serde_json::{Value, json};
 
-use super::edits::{CommitEdit, is_template};
+use super::edits::{CommitEdit, FileChange, edits_between, edits_of_value, is_template};
 use crate::api::version::content::{checksum_at, without_hash};
 use crate::api::version::{Version, WORKLOAD_IMAGE, WORKLOAD_TEMPLATE};
+use crate::ids::TreePath;
 use crate::object::Object;
 use crate::object::fields::changed_leaves;
 
@@ -84,7 +85,7 @@ fn words(text: &str) -> Vec<String> {
     all.filter(|word| !word.is_empty()).map(str::to_owned).collect()
 }
 
-fn is_common(word: &str) -> bool {
+pub(super) fn is_common(word: &str) -> bool {
     word.len() <= 2 || word == "true" || word == "false"
 }
 
@@ -105,6 +106,8 @@ struct LiveValue {
     letters: String,
     /// Whether it changes with the content of a ConfigMap, as a checksum does.
     is_derived: bool,
+    /// If it is a YAML or JSON file in a ConfigMap, the edits within that file.
+    edits: Vec<CommitEdit>,
 }
 
 /// What differs between two versions in the cluster. Its words can be secret.
@@ -114,6 +117,10 @@ pub(crate) struct LiveChange {
     changed: WordChange,
     /// All words of the changed values and of their keys, before and after.
     context: WordChange,
+    /// The edits of the pod template.
+    edits: Vec<CommitEdit>,
+    /// The old and the new texts of the changed ConfigMap entries.
+    entries: Vec<FileChange<String>>,
 }
 
 impl LiveChange {
@@ -130,7 +137,7 @@ impl LiveChange {
         let old = fields(stable);
         let new = fields(failed);
         let has_other_content = old["data"] != new["data"];
-        let mut change = Self::default();
+        let mut change = Self { edits: edits_of_value(&old["template"], &new["template"]), ..Self::default() };
         for (path, [old, new]) in changed_leaves(&old, &new) {
             let with_keys =
                 |text: &str| BTreeSet::from_iter(words(&format!("{path} {} {text}", path.replace('.', " "))));
@@ -140,7 +147,17 @@ impl LiveChange {
             change.changed = change.changed.and(words.clone());
             let synonyms = if path.ends_with("image") { "imageTag newTag appVersion" } else { "" };
             let letters = letters(&format!("{path}{synonyms}{old}{new}"));
-            change.values.push(LiveValue { words, letters, is_derived: has_other_content && follows_content(&path) });
+            let mut edits = Vec::new();
+            if path.starts_with("data.") {
+                edits = edits_of_entry(&old, &new);
+                change.entries.push(FileChange { before: old, after: new });
+            }
+            change.values.push(LiveValue {
+                words,
+                letters,
+                edits,
+                is_derived: has_other_content && follows_content(&path),
+            });
         }
         change
     }
@@ -153,7 +170,19 @@ impl LiveChange {
             let fits = words.lost.is_subset(&lost.lost) && words.gained.is_subset(&self.context.gained);
             if fits && !self.is_coincidence(edit, &words) { words.shared_with(&self.changed) } else { 0 }
         };
-        overlap(WordChange::of_edit(edit, str::to_owned)).max(overlap(Self::literal_words(edit)))
+        let by_words = overlap(WordChange::of_edit(edit, str::to_owned)).max(overlap(Self::literal_words(edit)));
+        // A renamed key or list item keeps the words of its value.
+        let mut live_edits = self.values.iter().flat_map(|value| &value.edits).chain(&self.edits);
+        by_words.max(live_edits.any(|live| edit.contains(live)).into())
+    }
+
+    /// Whether a file is a ConfigMap entry of the pods, both before and after its `change`.
+    pub(super) fn has_entry(&self, change: &FileChange) -> bool {
+        let is_same =
+            |file: Option<&[u8]>, entry: &str| file.unwrap_or_default().trim_ascii() == entry.as_bytes().trim_ascii();
+        self.entries.iter().any(|entry| {
+            is_same(change.before.as_deref(), &entry.before) && is_same(change.after.as_deref(), &entry.after)
+        })
     }
 
     /// Whether an `edit` changes a word that the pods change too, among any others.
@@ -187,12 +216,24 @@ impl LiveChange {
         !matching.any(|value| names.iter().all(|name| value.letters.contains(&letters(name))))
     }
 
-    /// Whether these `edits` have all new words of a changed value.
+    /// Whether these `edits` have all new words of a changed value, or all edits within it.
     pub(super) fn is_explained_by<'a>(&self, edits: impl IntoIterator<Item = &'a CommitEdit>) -> bool {
-        let words = edits.into_iter().map(|edit| WordChange::of_edit(edit, str::to_owned));
+        let edits = Vec::from_iter(edits);
+        let words = edits.iter().map(|edit| WordChange::of_edit(edit, str::to_owned));
         let words = words.fold(WordChange::default(), WordChange::and);
-        self.values.iter().any(|value| !value.is_derived && words.covers(&value.words))
+        let has_edits_of = |value: &LiveValue| {
+            !value.edits.is_empty() && value.edits.iter().all(|live| edits.iter().any(|edit| edit.contains(live)))
+        };
+        self.values.iter().any(|value| !value.is_derived && (words.covers(&value.words) || has_edits_of(value)))
     }
+}
+
+/// Empty unless the entry has keys. A bare value would match any edit with the same value.
+fn edits_of_entry(old: &str, new: &str) -> Vec<CommitEdit> {
+    let file = |text: &str| Some(text.as_bytes().into());
+    let mut edits = edits_between(&TreePath::new("entry.yaml"), &file(old), &file(new));
+    edits.retain(|edit| !edit.place.keys.is_empty());
+    edits
 }
 
 fn follows_content(path: &str) -> bool {

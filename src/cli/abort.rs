@@ -75,6 +75,9 @@ async fn abort_in_cluster(agent: &SwitchedAgent, flags: &CommitFlags) -> Result<
     let rollout =
         status.rollout.as_ref().filter(|_| status.phase != PhaseName::Promoting).ok_or_else(|| too_late(&status))?;
     let (id, candidate) = (&rollout.id, &rollout.candidate_version);
+    for note in commit::abort_notes(&status, |commit| commit.short().to_owned()) {
+        print_note(&format!("note: {note}"));
+    }
     if flags.dry_run {
         return print_result(&format!("would abort rollout {id} of {key}: {candidate}")).map(|()| ExitStatus::Ok);
     }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 
+use super::replaced;
 use super::tool_report::{DeployChange, ResolvedRevision, ToolReport};
 use crate::api::conditions::{ConditionType, Reason};
 use crate::api::version::{Version, maintains_stable};
@@ -18,6 +19,7 @@ use crate::object::Object;
 use crate::rollout::state::candidates::RejectedCandidate;
 use crate::rollout::state::followed::{DeployRecord, DeployedVersion, LastChanges, RevertProgress};
 use crate::rollout::state::recorded::RolloutState;
+use crate::rollout::state::replaced::{ChangedTests, ReplacedRelease};
 
 /// What one pass has read.
 pub(crate) struct FollowInput<'a> {
@@ -42,6 +44,8 @@ pub(crate) struct FollowInput<'a> {
     pub(crate) settles_at: Option<Timestamp>,
     /// Whether a person has reverted the rollback of [`Self::rejection`].
     pub(crate) is_retried: bool,
+    /// The recorded change of the tests, or one by the cause of the version, while git has it.
+    pub(crate) tests: Option<ChangedTests>,
 }
 
 /// The manifest of an agent with the live template, and the digests of the live ConfigMaps.
@@ -71,12 +75,17 @@ pub(crate) enum HistorySearch<'a> {
     Nothing,
     /// The commit that has undone the version of [`FollowInput::before`].
     Revert,
-    /// The commit that has changed `stable` to `live`, within the commits of `record`.
+    /// The commits that have led to `live` from the first of the `bases` that explains it.
     Cause {
-        stable: Version,
+        bases: Vec<SearchBase>,
         live: &'a Version,
-        record: Box<DeployRecord>,
     },
+}
+
+/// An earlier version, and the record for a search that ends there.
+pub(crate) struct SearchBase {
+    pub(crate) version: Version,
+    pub(crate) record: DeployRecord,
 }
 
 /// The result of a [`HistorySearch`].
@@ -84,10 +93,13 @@ pub(crate) enum HistoryFinding {
     NotSearched,
     NotFound,
     Revert(CommitSha),
-    /// The branch still has the edits of this commit.
-    Cause(CommitSha),
-    /// A later commit has undone the edits of this one.
-    UndoneCause(CommitSha),
+    /// The branch still has the edits of these commits, which come newest first.
+    Cause(Vec<CommitSha>),
+    /// A later commit has undone the edits of some commits behind the version.
+    UndoneCause {
+        commits: Vec<CommitSha>,
+        undone: Vec<CommitSha>,
+    },
 }
 
 /// Where a followed Deployment stands. Each `manifest` is the agent with the version to go on with.
@@ -119,11 +131,22 @@ pub(crate) fn assess(seen: &FollowInput<'_>, finding: HistoryFinding) -> DeployS
         }
     };
     let manifest = Arc::clone(&joined.manifest);
-    let version = with_finding(seen.version(joined), finding);
-    if seen.other_stable_version(joined).is_none() {
-        return DeployState::Stable { manifest, record: seen.record_as_stable(version) };
+    let is_stable = seen.other_stable_version(joined).is_none();
+    let mut record = seen.record(seen.version(joined));
+    replaced::note_revert(&mut record, &seen.before, &finding);
+    let version = match finding {
+        // The revert has brought a replaced release back, so `serin wait` looks for its rollout.
+        HistoryFinding::Revert(commit) if !is_stable => {
+            DeployedVersion { commit: Some(commit), ..seen.version(joined) }
+        }
+        finding => with_finding(seen.version(joined), finding),
+    };
+    if is_stable {
+        let is_promoted = version.commit.is_some() && !seen.before.unpromoted_commits().is_empty();
+        let tests = record.tests.filter(|tests| tests.is_reverted && !is_promoted);
+        return DeployState::Stable { manifest, record: DeployRecord { tests, ..seen.record_as_stable(version) } };
     }
-    let record = seen.record(version);
+    record.version = Some(version);
     if record.is_reverted() {
         DeployState::Reverted { manifest, record }
     } else {
@@ -136,13 +159,15 @@ fn with_finding(version: DeployedVersion, finding: HistoryFinding) -> DeployedVe
         HistoryFinding::NotSearched => version,
         HistoryFinding::NotFound => DeployedVersion { revert: RevertProgress::None, ..version },
         HistoryFinding::Revert(commit) => DeployedVersion { revert: RevertProgress::Deployed(commit), ..version },
-        HistoryFinding::Cause(commit) => {
-            DeployedVersion { commit: Some(commit), revert: RevertProgress::None, ..version }
-        }
-        HistoryFinding::UndoneCause(commit) => {
-            DeployedVersion { commit: Some(commit), revert: RevertProgress::Committed, ..version }
-        }
+        HistoryFinding::Cause(commits) => with_cause(version, commits, RevertProgress::None),
+        HistoryFinding::UndoneCause { commits, .. } => with_cause(version, commits, RevertProgress::Committed),
     }
+}
+
+fn with_cause(version: DeployedVersion, commits: Vec<CommitSha>, revert: RevertProgress) -> DeployedVersion {
+    let is_known = commits.first() == version.commits.first() && version.commit.is_some();
+    let commit = if is_known { version.commit } else { commits.first().cloned() };
+    DeployedVersion { commit, commits, revert, ..version }
 }
 
 fn is_refused(live: &Object) -> bool {
@@ -213,6 +238,9 @@ impl FollowInput<'_> {
             let may_be_revert = self.is_new() && self.before.commit().is_some();
             return if may_be_revert { HistorySearch::Revert } else { HistorySearch::Nothing };
         };
+        if self.returned_release(joined).is_some() {
+            return HistorySearch::Revert;
+        }
         let mut version = self.version(joined);
         if self.record(version.clone()) == self.before {
             return HistorySearch::Nothing;
@@ -222,7 +250,19 @@ impl FollowInput<'_> {
         if !stays_rejected {
             version.commit = None;
         }
-        HistorySearch::Cause { stable, live: &joined.version, record: Box::new(self.record(version)) }
+        let record = self.record(version);
+        let mut bases = Vec::new();
+        for release in record.replaced.iter().rev() {
+            let version = self.state.version_of(release).cloned();
+            bases.extend(version.map(|version| SearchBase { version, record: record.since(release) }));
+        }
+        bases.push(SearchBase { version: stable, record });
+        HistorySearch::Cause { bases, live: &joined.version }
+    }
+
+    /// The replaced release that the Deployment has just returned to.
+    fn returned_release(&self, joined: &JoinedAgent) -> Option<&ReplacedRelease> {
+        self.before.replaced.iter().find(|release| release.digest == joined.digest)
     }
 
     fn digest(&self) -> Option<&Digest> {
@@ -269,11 +309,15 @@ impl FollowInput<'_> {
             DeployChange::ToStable => None,
             DeployChange::ToCandidate => self.pushed.clone(),
         };
-        let commit = if self.has_paths() { None } else { revision.clone() };
+        let returned = self.returned_release(joined);
+        let commits = returned.map(|release| release.commits.clone()).unwrap_or_default();
+        let commit = if self.has_paths() { commits.first().cloned() } else { revision.clone() };
         DeployedVersion {
             digest: joined.digest.clone(),
             revision,
             commit,
+            commits,
+            passed_steps: returned.map_or(0, |release| release.passed_steps),
             revert: RevertProgress::None,
             appeared_at,
             foreign,
@@ -281,7 +325,18 @@ impl FollowInput<'_> {
     }
 
     fn record(&self, version: DeployedVersion) -> DeployRecord {
-        DeployRecord { version: Some(version), changes: self.changes(), stable: self.before.stable.clone() }
+        let replaced = if maintains_stable(self.manifest) {
+            replaced::releases_before(&version.digest, self.state, self.manifest.namespace())
+        } else {
+            Vec::new()
+        };
+        DeployRecord {
+            replaced,
+            tests: self.tests.clone(),
+            version: Some(version),
+            changes: self.changes(),
+            stable: self.before.stable.clone(),
+        }
     }
 
     /// The record for a `version` that stable has, so that earlier commits are not blamed.
@@ -302,6 +357,7 @@ impl FollowInput<'_> {
         if !self.tool.foreign_applied.is_empty() {
             stable.foreign.clone_from(&self.tool.foreign_applied);
         }
-        DeployRecord { stable, ..self.record(version) }
+        let version = DeployedVersion { commits: Vec::new(), passed_steps: 0, ..version };
+        DeployRecord { stable, replaced: Vec::new(), ..self.record(version) }
     }
 }

@@ -5,7 +5,11 @@
 //! | `identity` | which version the template is, whatever restarts it has had |
 //! | `tool_report` | which revision the deployment tool names for that version |
 //! | `assess` | whether the version is stable, on trial or reverted, and what to record |
+//! | `replaced` | which earlier releases that version builds on |
+//! | `revert_scope` | how far its revert goes back, and whether the tests justify that |
 
 pub(crate) mod assess;
 pub(crate) mod identity;
+mod replaced;
+pub(crate) mod revert_scope;
 pub(crate) mod tool_report;

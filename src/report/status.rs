@@ -10,6 +10,7 @@ use crate::api::Step;
 use crate::api::conditions::{ConditionType, Reason};
 use crate::api::version::OnEdit;
 use crate::decision::MetricSummary;
+use crate::decision::RollbackReason;
 use crate::ids::{AgentKey, CommitSha, RolloutId, Weight};
 use crate::object::Object;
 use crate::report::preset::ResolvedPreset;
@@ -322,6 +323,7 @@ fn rollout_message(report: &RolloutReport) -> String {
         Some((RolloutResult { candidate, rolled_back, detail, .. }, "")) => {
             let colon = if detail.is_empty() { "" } else { ": " };
             match rolled_back {
+                Some(RollbackReason::Superseded) => format!("last rollout: {candidate} replaced"),
                 Some(reason) => format!("last rollout: {candidate} rolled back ({reason}){colon}{detail}"),
                 None if detail.is_empty() => String::new(),
                 None => format!("last rollout: {candidate} promoted; {detail}"),

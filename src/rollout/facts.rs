@@ -131,6 +131,9 @@ impl Fact {
             Self::AnalysisFailed { template, message, .. } => format!("analysis {template} failed: {message}"),
             Self::PromotionStarted { .. } => "started the rolling update of stable".to_owned(),
             Self::Promoted { title, .. } => format!("promoted {title}"),
+            Self::RolledBack { title, reason: RollbackReason::Superseded, .. } => {
+                format!("replaced {title} with another version")
+            }
             Self::RolledBack { title, reason, .. } => format!("rolled back {title}: {reason}"),
         }
     }
@@ -140,7 +143,10 @@ impl Fact {
     pub(crate) fn event(&self, about: ObjectKey, uid: Uid) -> Option<EventRecord> {
         let event_type = match self {
             Self::Started { .. } | Self::Measured { .. } | Self::AnalysisFailed { is_event: false, .. } => return None,
-            Self::StepCompleted { .. } | Self::PromotionStarted { .. } | Self::Promoted { .. } => EventType::Normal,
+            Self::StepCompleted { .. }
+            | Self::PromotionStarted { .. }
+            | Self::Promoted { .. }
+            | Self::RolledBack { reason: RollbackReason::Superseded, .. } => EventType::Normal,
             Self::AnalysisFailed { is_event: true, .. } | Self::RolledBack { .. } => EventType::Warning,
         };
         Some(EventRecord { about, uid, event_type, reason: self.reason(), message: self.message() })

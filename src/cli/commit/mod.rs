@@ -3,6 +3,7 @@
 //! `serin promote`, `abort`, `resume` and `retry` make the commit that a person could make by hand.
 //! Each of them is a function from `AgentInGit` to `PlannedCommit`.
 
+mod abort_notes;
 mod cluster;
 mod current_rollout;
 mod manifest;
@@ -52,6 +53,7 @@ use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::{ClusterManifest, EditStage, PhaseName};
 use crate::settings::{Environment, GivenSettings, setting_flags};
 
+pub(crate) use abort_notes::abort_notes;
 pub(crate) use cluster::{DecidingCluster, DuringFreeze, find_live_agent};
 
 pub(crate) const HELP: &str = "\
@@ -362,6 +364,9 @@ pub(crate) fn run(
         let message = agent.commit_message(&planned.edit, args.commit.message.as_deref());
         let others = manifest.other_objects(&clone, &planned).await?;
         planned.notes.extend_from_slice(&others.notes);
+        if let (ManualOutcome::RolledBack, Ok(status)) = (&planned.edit.outcome, &agent.status) {
+            planned.notes.extend(abort_notes(status, |commit| clone.describe(commit)));
+        }
         if agent.is_suspended() {
             planned.notes.push("the agent is suspended, so this takes effect only after `serin unsuspend`".to_owned());
         }

@@ -14,6 +14,7 @@ use crate::cli::exit::{ExitStatus, Failure, usage};
 use crate::git::checkout::Checkout;
 use crate::ids::{BranchName, CommitSha, TreePath};
 use crate::text::counted;
+use crate::text::without_controls;
 
 /// How much of the history a command needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -195,6 +196,12 @@ impl UserClone {
     pub(crate) fn last_change(&self, tip: &CommitSha, path: &TreePath) -> Option<String> {
         let shown = self.read(&["log", "-1", "--format=%h (%s)", tip.as_str(), "--", &literal(path)]);
         shown.ok().filter(|commit| !commit.is_empty() && !self.is_temporary())
+    }
+
+    /// The short hash of a commit, with its subject if the clone has it.
+    pub(crate) fn describe(&self, commit: &CommitSha) -> String {
+        let shown = self.read(&["log", "-1", "--format=%h (%s)", "--end-of-options", commit.as_str(), "--"]);
+        without_controls(shown.as_deref().unwrap_or(commit.short()))
     }
 
     /// Whether a commit has the signature of an ssh key.

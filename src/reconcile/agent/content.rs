@@ -72,14 +72,14 @@ impl Controller {
     pub(super) fn hold_copies(&self, agent: &AgentKey, live: &Object, state: &RolloutState) {
         if !self.reference_index.has(agent) {
             let versions =
-                state.proven_versions().into_iter().chain(state.active.as_ref().and_then(ActiveRollout::version));
+                state.earlier_versions().into_iter().chain(state.active.as_ref().and_then(ActiveRollout::version));
             let items = versions.filter_map(|version| version.content().cloned()).flat_map(|content| content.items);
             self.copies.hold(agent, items.chain(VersionContent::of_all_versions(live)).map(|item| item.copy_key()));
         }
     }
 
     /// Releases the copies that none of these AgentRuntimes names, and no `proven` version needs
-    /// for `kubectl rollout undo`. Returns the tasks that delete them.
+    /// for a revert or `kubectl rollout undo`. Returns the tasks that delete them.
     pub(super) fn release_copies<'a>(
         &self,
         agent: &AgentKey,

@@ -214,7 +214,7 @@ impl Controller {
             let naming = applied.object().into_iter().chain([&*world.agent]);
             // The copies of the previous version must not keep a new one out.
             let is_quota_full = pass.refusal().is_some_and(|why| why.contains("exceeded quota"));
-            let proven = if is_quota_full { Vec::new() } else { applied.state.proven_versions() };
+            let proven = if is_quota_full { Vec::new() } else { applied.state.earlier_versions() };
             next.now.extend(self.release_copies(agent, naming, &proven));
         }
         if awaits_fetch && let Some(source) = self.fetched_source(pass, world) {

@@ -66,7 +66,7 @@ impl EditedFiles<'_> {
                     Ok(Made::Nothing)
                 }
                 Ok(revert) => {
-                    let commit = self.new_commit(&noted.restoring_message(cluster), at, revert.edits);
+                    let commit = self.new_commit(&noted.restoring_message(&revert.restored, cluster), at, revert.edits);
                     match revert.doubt {
                         None => Ok(Made::Commit(commit)),
                         Some(doubt) if source.fall_back_to_requests(from_ref(decision)) => {

@@ -5,9 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::edits::{CommitEdits, EditedFiles};
 use crate::api::Version;
 use crate::api::deploy_tool::{DeployTool, ToolStatus};
+use crate::api::version::maintains_stable;
 use crate::api::workload::{revert_paths, service_name};
-use crate::blame::{FailedApp, FileText, GuiltyCommits, LiveChange, PlannedRevert};
-use crate::decision::Decision;
+use crate::blame::{FailedApp, FileText, GuiltyCommits, PlannedRevert};
+use crate::decision::{Decision, RollbackReason};
+use crate::follow::revert_scope::RevertScope;
 use crate::git::RepositoryError;
 use crate::ids::{AgentKey, CommitSha, TreePath};
 use crate::object::{Kind, Object, ObjectKey};
@@ -25,6 +27,8 @@ pub(super) struct FollowedRevert {
     pub(super) edits: CommitEdits,
     /// Why Serin must not push them, and how to revert by hand.
     pub(super) doubt: Option<String>,
+    /// What they restore, for the subject.
+    pub(super) restored: String,
 }
 
 pub(super) struct RevertAttempt {
@@ -63,6 +67,17 @@ impl EditedFiles<'_> {
         let Some((record, rejected)) = record.zip(state.rejection(&digest)) else {
             return Ok(RevertAttempt { found: FailureSource::Unknown, result: Ok(FollowedRevert::default()) });
         };
+        let scope = RevertScope { state: &state, record, rejected };
+        let base = match scope.base().map(|release| state.version_of(release)) {
+            None => &stable,
+            Some(Some(version)) => version,
+            Some(None) => {
+                let why = "an earlier release has passed this step, but Serin no longer has its pod template; \
+                           revert the commits after it yourself";
+                return refused(FailureSource::Commits(Vec::from_iter(record.commit().cloned())), why.to_owned());
+            }
+        };
+        let record = &scope.base().map_or_else(|| record.clone(), |release| record.since(release));
         // The record has only the commit, so its edits are searched again, on the current tip.
         let history = match paths.history(record).await {
             Err(error @ RepositoryError::TooLarge { .. }) => {
@@ -70,7 +85,7 @@ impl EditedFiles<'_> {
             }
             history => history?,
         };
-        let change = self.controller.live_change(&stable, &failed).await?;
+        let change = self.controller.live_change(base, &failed).await?;
         let guilty = match paths.blame(&history, record, &change).await? {
             Ok(guilty) => guilty,
             Err(_) if has_returned => {
@@ -87,13 +102,29 @@ impl EditedFiles<'_> {
             );
             return refused(found, why);
         }
-        Ok(RevertAttempt { found, result: self.revert_commits(&guilty, change, &paths, decision).await? })
+        let deployment = ObjectKey::new(Kind::DEPLOYMENT, &agent.namespace, &agent.name);
+        let mut app = FailedApp::new(&deployment, base, &failed, change);
+        self.add_surroundings(&mut app, agent, &guilty, &paths).await?;
+        if maintains_stable(manifest) || rejected.reason == RollbackReason::Aborted {
+            app.doubt = scope.doubt(&guilty);
+        }
+        let restored = base.restored_from(&failed, &agent.namespace);
+        if scope.base().is_some() {
+            decision
+                .step_log
+                .push("An earlier release has passed this step. It stays, and gets its own rollout.".to_owned());
+        }
+        if record.tests.as_ref().is_some_and(|tests| guilty.commits.contains(&tests.commit)) {
+            decision.step_log.push("Not reverted: the tests, which still expect the reverted behavior.".to_owned());
+        }
+        let result = self.revert_commits(&guilty, &app, &paths, decision).await?;
+        Ok(RevertAttempt { found, result: result.map(|revert| FollowedRevert { restored, ..revert }) })
     }
 
     async fn revert_commits(
         &mut self,
         guilty: &GuiltyCommits,
-        change: LiveChange,
+        app: &FailedApp,
         paths: &RevertPaths<'_>,
         decision: &mut Decision,
     ) -> Result<Result<FollowedRevert, String>, PassError> {
@@ -106,7 +137,7 @@ impl EditedFiles<'_> {
             }
         }
         let outside = paths.changed_outside(&guilty.commits).await?;
-        let revert = guilty.plan_revert(&self.failed_app(decision, change, paths).await?, outside.as_ref());
+        let revert = guilty.plan_revert(app, outside.as_ref());
         if let Some(other) = self.promoter_of(guilty, &revert, agent).await? {
             return Ok(Err(format!(
                 "{other} has promoted what {commits} changed; revert the part that concerns {agent}"
@@ -135,24 +166,29 @@ impl EditedFiles<'_> {
         }
         let Some(doubt) = revert.doubt else {
             self.reverted.extend(texts);
-            return Ok(Ok(FollowedRevert { edits, doubt: None }));
+            return Ok(Ok(FollowedRevert { edits, ..FollowedRevert::default() }));
         };
         let doubt = format!("{doubt}; to revert by hand, run `{command}`");
         log.push(format!("In doubt: {doubt}."));
-        Ok(Ok(FollowedRevert { edits, doubt: Some(doubt) }))
+        Ok(Ok(FollowedRevert { edits, doubt: Some(doubt), ..FollowedRevert::default() }))
     }
 
-    async fn failed_app(
+    /// Adds what the cluster and the rest of the repository say about the `app`.
+    async fn add_surroundings(
         &self,
-        decision: &Decision,
-        change: LiveChange,
+        app: &mut FailedApp,
+        agent: &AgentKey,
+        guilty: &GuiltyCommits,
         paths: &RevertPaths<'_>,
-    ) -> Result<FailedApp, PassError> {
+    ) -> Result<(), PassError> {
+        app.elsewhere = paths.edits_outside(&guilty.commits).await?;
+        for file in guilty.files() {
+            if paths.is_chart_test(file).await? {
+                app.chart_tests.insert(file.clone());
+            }
+        }
         let cluster = &*self.controller.cluster;
-        let agent = &decision.agent;
         let key = ObjectKey::new(Kind::DEPLOYMENT, &agent.namespace, &agent.name);
-        let [stable, failed] = decision.reverted_versions();
-        let mut app = FailedApp::new(&key, &stable, &failed, change);
         if let Some(live) = cluster.get(&ObjectKey::agent(agent)).await? {
             app.objects.insert(ObjectKey::new(Kind::SERVICE, &agent.namespace, service_name(&live)));
         }
@@ -162,7 +198,7 @@ impl EditedFiles<'_> {
                 app.held = held_files(ToolStatus(&release), paths).await?;
             }
         }
-        Ok(app)
+        Ok(())
     }
 
     async fn revert_command(&self, commits: &[CommitSha]) -> Result<String, PassError> {

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use crate::api::deploy_tool::ToolRevision;
 use crate::blame::{
     ChangedPaths, GuiltyCommits, LiveChange, PathCommit, PathHistory, Suspects, cites_rollback, is_documentation,
+    may_define_names, tested_chart,
 };
 use crate::git::{LastChange, Repository, RepositoryError};
 use crate::ids::{AgentKey, CommitSha, TreePath};
@@ -192,7 +193,7 @@ impl<'a> RevertPaths<'a> {
     ) -> Result<Option<BTreeSet<TreePath>>, RepositoryError> {
         let mut files = BTreeSet::new();
         for commit in commits {
-            if let Some(LastChange { parent: Some(parent), .. }) = self.last_change(commit, None).await? {
+            if let Some(parent) = self.parent_of(commit).await? {
                 let Some(changed) = self.outside_between(&parent, commit).await? else { return Ok(None) };
                 files.extend(changed);
             }
@@ -211,15 +212,41 @@ impl<'a> RevertPaths<'a> {
             Err(RepositoryError::TooLarge { .. }) => return Ok(None),
             changed => BTreeSet::from_iter(changed?.into_keys()),
         };
-        files.retain(|file| {
-            self.is_of_tool(file) && !is_documentation(file) && !self.paths.iter().any(|path| path.overlaps(file))
-        });
+        files.retain(|file| self.is_outside(file));
         Ok(Some(files))
+    }
+
+    /// What these `commits` change in the manifests elsewhere.
+    pub(crate) async fn edits_outside(&self, commits: &[CommitSha]) -> Result<Vec<PathCommit>, RepositoryError> {
+        let everything = ChangedPaths { repository: self.repository, paths: &[TreePath::new("")] };
+        let mut changes = Vec::new();
+        for commit in commits {
+            let Some(parent) = self.parent_of(commit).await? else { continue };
+            match everything.between(&parent, commit, |file| self.is_outside(file) && may_define_names(file)).await {
+                Err(RepositoryError::TooLarge { .. }) => {}
+                change => changes.push(change?),
+            }
+        }
+        Ok(changes)
+    }
+
+    fn is_outside(&self, file: &TreePath) -> bool {
+        self.is_of_tool(file) && !is_documentation(file) && !self.paths.iter().any(|path| path.overlaps(file))
+    }
+
+    /// The commit before one that changes these paths.
+    pub(super) async fn parent_of(&self, commit: &CommitSha) -> Result<Option<CommitSha>, RepositoryError> {
+        Ok(self.last_change(commit, None).await?.and_then(|change| change.parent))
+    }
+
+    pub(crate) async fn is_chart_test(&self, file: &TreePath) -> Result<bool, RepositoryError> {
+        let Some(chart) = tested_chart(file) else { return Ok(false) };
+        Ok(self.repository.blob_at(self.tip, &TreePath::new(format!("{chart}{CHART_FILE}"))).await?.is_some())
     }
 
     /// See [`ChangedPaths::changed_link`].
     pub(crate) async fn changed_link(&self, commit: &CommitSha) -> Result<Option<TreePath>, RepositoryError> {
-        let Some(LastChange { parent: Some(parent), .. }) = self.last_change(commit, None).await? else {
+        let Some(parent) = self.parent_of(commit).await? else {
             return Ok(None);
         };
         ChangedPaths { repository: self.repository, paths: &self.paths }.changed_link(&parent, commit).await

@@ -8,6 +8,7 @@
 //! | `live` | reads the Deployment, its ConfigMaps and the objects of the tool |
 //! | `history` | reads the commits to `revertPaths` |
 //! | `tool` | resolves the revisions of Flux and Argo CD to those commits |
+//! | `tests_in_git` | finds a commit that has also changed the tests |
 //! | `memory` | keeps what the next pass need not read again, and times the settling |
 //! | `orphan` | deletes a stable Deployment without an agent. This is the only write |
 
@@ -15,6 +16,7 @@ pub(crate) mod history;
 pub(crate) mod live;
 pub(super) mod memory;
 pub(super) mod orphan;
+mod tests_in_git;
 mod tool;
 
 use std::sync::Arc;
@@ -26,7 +28,7 @@ use super::{Controller, NextTasks, PassError, Task, all_of};
 use crate::api::version::Version;
 use crate::api::workload::{deployment_keys, followed_deployment, revert_paths};
 use crate::blame::LiveChange;
-use crate::follow::assess::{DeployState, FollowInput, HistoryFinding, HistorySearch, JoinedAgent, assess};
+use crate::follow::assess::{DeployState, FollowInput, HistoryFinding, HistorySearch, JoinedAgent, SearchBase, assess};
 use crate::follow::identity;
 use crate::follow::tool_report::ToolReport;
 use crate::git::RepositoryError;
@@ -38,6 +40,7 @@ use crate::rollout::input::deployed::DeployUpdate;
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::writes::adoption::is_earlier_stable;
 use history::RevertPaths;
+use tests_in_git::TestsInGit;
 use tool::ToolReader;
 
 /// How often Serin asks Flux or Argo CD whether it has applied the last commit to `revertPaths`.
@@ -92,7 +95,14 @@ impl Controller {
             tool: ToolReport::default(),
             settles_at: None,
             is_retried: false,
+            tests: None,
         };
+        let tests = TestsInGit { repository: &*source.repository, loaded, agent: &manifest };
+        if let Some(changed) = &seen.before.tests
+            && tests.still_has(changed).await?
+        {
+            seen.tests = Some(changed.clone());
+        }
         if seen.needs_tool_report()
             && let Some(deployment) = &deployment
         {
@@ -115,6 +125,11 @@ impl Controller {
             Err(PassError::Repository(RepositoryError::TooLarge { .. })) => HistoryFinding::NotFound,
             finding => finding?,
         };
+        if let HistoryFinding::Cause(commits) = &finding
+            && let Some(changed) = tests.changed_by(commits, &paths).await?
+        {
+            seen.tests = Some(changed);
+        }
 
         // 2. Decide.
         let deploy_state = assess(&seen, finding);
@@ -190,16 +205,35 @@ impl Controller {
                 Some(commit) => HistoryFinding::Revert(commit.clone()),
                 None => HistoryFinding::NotFound,
             },
-            HistorySearch::Cause { stable, live, record } => {
-                let change = self.live_change(&stable, live).await?;
-                let history = paths.history(&record).await?;
-                match paths.blame(&history, &record, &change).await? {
-                    Ok(guilty) if history.is_undone(&guilty) => HistoryFinding::UndoneCause(guilty.commits[0].clone()),
-                    Ok(guilty) => HistoryFinding::Cause(guilty.commits[0].clone()),
-                    Err(_suspects) => HistoryFinding::NotFound,
-                }
-            }
+            HistorySearch::Cause { bases, live } => self.search_cause(&bases, live, paths).await?,
         })
+    }
+
+    /// A revert can go back to any of the `bases`, so each of them is searched.
+    async fn search_cause(
+        &self,
+        bases: &[SearchBase],
+        live: &Version,
+        paths: &RevertPaths<'_>,
+    ) -> Result<HistoryFinding, PassError> {
+        let mut cause = None;
+        let mut undone = Vec::new();
+        for SearchBase { version, record } in bases {
+            let change = self.live_change(version, live).await?;
+            let history = paths.history(record).await?;
+            if let Ok(guilty) = paths.blame(&history, record, &change).await? {
+                if history.is_undone(&guilty) {
+                    undone.extend_from_slice(&guilty.commits);
+                }
+                cause.get_or_insert(guilty.commits);
+            }
+            let appeared_at = record.version.as_ref().and_then(|version| version.appeared_at.as_ref());
+            undone.extend(appeared_at.and_then(|appeared| history.undone_part(&change, appeared)));
+        }
+        if undone.is_empty() {
+            return Ok(cause.map_or(HistoryFinding::NotFound, HistoryFinding::Cause));
+        }
+        Ok(HistoryFinding::UndoneCause { commits: cause.unwrap_or_else(|| undone[..1].to_vec()), undone })
     }
 
     /// What differs between two versions. A version has only digests of its ConfigMaps, so their

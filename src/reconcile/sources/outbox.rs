@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use parking_lot::Mutex;
 
-use crate::decision::Decision;
 use crate::decision::request::RequestKey;
+use crate::decision::{Decision, Outcome};
 use crate::ids::{AgentKey, CommitSha};
 use crate::rollout::DecisionProgress;
 use crate::rollout::input::git::FailureSource;
@@ -32,6 +32,8 @@ struct QueuedDecision {
     /// When the git server refused a push of this decision alone.
     refused_at: Option<Timestamp>,
     failure_source: FailureSource,
+    /// Why the last attempt at this revert was blocked. It shows until another one has a result.
+    last_block: Option<String>,
 }
 
 /// How far a decision is on its way to the branch.
@@ -77,12 +79,16 @@ impl Outbox {
                 QueueState::Pending(_) | QueueState::Blocked { .. } | QueueState::Void { .. } => {}
             }
         }
+        let earlier = all.remove(&decision.agent).filter(|earlier| {
+            earlier.decision.rollout == decision.rollout && earlier.decision.outcome == decision.outcome
+        });
         let queued = QueuedDecision {
             decision: decision.clone(),
             made_at: tip.clone(),
             state: QueueState::Pending(String::new()),
             refused_at: None,
-            failure_source: FailureSource::Unknown,
+            failure_source: earlier.as_ref().map(|earlier| earlier.failure_source.clone()).unwrap_or_default(),
+            last_block: earlier.and_then(|earlier| earlier.last_block),
         };
         all.insert(decision.agent.clone(), queued);
         true
@@ -106,6 +112,9 @@ impl Outbox {
         let all = self.0.lock();
         let Some(queued) = all.get(agent) else { return DecisionProgress::Idle };
         let rollout = queued.decision.rollout.clone();
+        if let Some(why) = queued.last_block.clone() {
+            return DecisionProgress::Blocked { rollout, why };
+        }
         match queued.state.clone() {
             QueueState::Pending(why) if queued.refused_at.is_some() => DecisionProgress::Blocked { rollout, why },
             QueueState::Pending(why) => DecisionProgress::Pending { rollout, why },
@@ -225,6 +234,10 @@ impl Outbox {
         for decision in decisions {
             if let Some(queued) = all.get_mut(&decision.agent).filter(|queued| queued.decision == *decision) {
                 queued.state = state.clone();
+                queued.last_block = match (state, &decision.outcome) {
+                    (QueueState::Blocked { why, .. }, Outcome::Reverted(_)) => Some(why.clone()),
+                    _ => None,
+                };
             }
         }
     }

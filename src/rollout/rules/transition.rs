@@ -32,6 +32,7 @@ use crate::rollout::state::active::{ActiveRollout, Phase, StepProgress};
 use crate::rollout::state::candidates::Promotion;
 use crate::rollout::state::pods::PodRecord;
 use crate::rollout::state::recorded::RolloutState;
+use crate::rollout::state::replaced::KeptVersion;
 use crate::rollout::state::routing::Routing;
 use crate::rollout::state::{PodProgress, RolloutResult};
 use crate::workload::AgentSide;
@@ -112,6 +113,13 @@ pub(crate) fn next(agent: &AgentContext<'_>) -> Transition {
     before_rollback::expire_stand_in(agent, &mut next.state);
     next.state.pods.running.original = restarts::original_identity(agent);
     next.state.pods.running.images = floating_tags::next(agent, &next.state);
+    if agent.safeguards.maintains_stable && agent.is_synced() {
+        let candidate = agent.candidate.as_ref();
+        next.state.note_passed_steps(
+            candidate
+                .map(|candidate| KeptVersion { digest: candidate.digest.clone(), version: candidate.written.clone() }),
+        );
+    }
     stable_tests::update(agent, &mut next);
     untold::update(agent, &mut next);
     next.state.routes.clone_from(&agent.observed_routes);

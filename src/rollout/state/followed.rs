@@ -22,7 +22,9 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+use super::format::is_default;
 use super::recorded::RolloutState;
+use super::replaced::{ChangedTests, ReplacedRelease};
 use crate::ids::{CommitSha, Digest};
 
 /// `status.followed` of an AgentRollout.
@@ -35,6 +37,9 @@ pub(crate) struct DeployRecord {
     pub(crate) changes: LastChanges,
     /// Updated only while the Deployment has the stable version.
     pub(crate) stable: StableCommits,
+    /// The releases between stable and `version`, oldest first.
+    pub(crate) replaced: Vec<ReplacedRelease>,
+    pub(crate) tests: Option<ChangedTests>,
 }
 
 /// The version that the Deployment and its ConfigMaps have.
@@ -49,6 +54,10 @@ pub(crate) struct DeployedVersion {
     /// promotion. `None`: no search was clear, or the version was stable when it appeared. Without
     /// `revertPaths`, it is the first `revision`.
     pub(crate) commit: Option<CommitSha>,
+    /// The commits that it has added to the release before, newest first. Empty once it is stable.
+    pub(crate) commits: Vec<CommitSha>,
+    /// The most steps that a rollout of it has completed. The engine sets this.
+    pub(crate) passed_steps: usize,
     pub(crate) revert: RevertProgress,
     /// The last change on the branch when this version appeared. `None`: it appeared as stable.
     pub(crate) appeared_at: Option<CommitSha>,
@@ -197,6 +206,14 @@ struct StoredRecord {
     unconfirmed: Option<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     overtaken: Vec<CommitSha>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    commits: Vec<CommitSha>,
+    #[serde(skip_serializing_if = "is_default")]
+    passed_steps: usize,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    replaced: Vec<ReplacedRelease>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tests: Option<ChangedTests>,
 }
 
 impl From<StoredRecord> for DeployRecord {
@@ -216,6 +233,10 @@ impl From<StoredRecord> for DeployRecord {
             good_foreign,
             unconfirmed,
             overtaken,
+            commits,
+            passed_steps,
+            replaced,
+            tests,
         } = stored;
         let revert = if is_reverted {
             RevertProgress::Committed
@@ -223,7 +244,18 @@ impl From<StoredRecord> for DeployRecord {
             revert.map_or(RevertProgress::None, RevertProgress::Deployed)
         };
         Self {
-            version: digest.map(|digest| DeployedVersion { digest, revision, commit, revert, appeared_at, foreign }),
+            version: digest.map(|digest| DeployedVersion {
+                digest,
+                revision,
+                commit,
+                commits,
+                passed_steps,
+                revert,
+                appeared_at,
+                foreign,
+            }),
+            replaced,
+            tests,
             changes: LastChanges { pushed: searched, applied, unconfirmed, overtaken },
             stable: StableCommits { origin: stable, applied: good, foreign: good_foreign },
         }
@@ -238,6 +270,10 @@ impl From<DeployRecord> for StoredRecord {
             commit: record.commit().cloned(),
             revert: record.deployed_revert().cloned(),
             is_reverted: record.is_reverted(),
+            commits: record.version.iter().flat_map(|version| version.commits.clone()).collect(),
+            passed_steps: record.version.as_ref().map_or(0, |version| version.passed_steps),
+            replaced: record.replaced,
+            tests: record.tests,
             searched: record.changes.pushed,
             applied: record.changes.applied,
             good: record.stable.applied,

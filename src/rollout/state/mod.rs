@@ -24,6 +24,7 @@ pub(crate) mod pairwise;
 pub(crate) mod pods;
 pub(crate) mod recorded;
 pub(crate) mod releases;
+pub(crate) mod replaced;
 pub(crate) mod restart;
 pub(crate) mod routing;
 pub(crate) mod side_records;

@@ -10,6 +10,7 @@ use crate::rollout::state::failure::{HeldFailure, StandIn};
 use crate::rollout::state::first_test::FirstTest;
 use crate::rollout::state::format::is_default;
 use crate::rollout::state::images::ImageRecord;
+use crate::rollout::state::replaced::KeptVersion;
 use crate::rollout::state::restart::OriginalIdentity;
 use crate::rollout::state::stability::{Instability, Stability};
 use crate::rollout::state::stable_check::StableCheck;
@@ -99,6 +100,8 @@ pub(crate) struct RunningVersion {
     pub(crate) retest: Option<Box<FirstTest>>,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) stand_in: Option<StandIn>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) versions: Vec<KeptVersion>,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) original: Option<OriginalIdentity>,
 }

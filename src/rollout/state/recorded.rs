@@ -20,6 +20,9 @@ use crate::ids::{CommitSha, Digest, RolloutId};
 use crate::object::Object;
 use crate::rollout::state::candidates::{Promotion, RejectedCandidate};
 
+/// The message after a newer release. Other setups keep the text that their timelines expect.
+pub(crate) const REPLACED: &str = "replaced by a newer release";
+
 /// `status` of an AgentRollout.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -128,6 +131,7 @@ impl RolloutState {
             Some(reason @ (RollbackReason::PodUnhealthy | RollbackReason::Unknown)) => {
                 format!("auto-rollback: {reason}")
             }
+            Some(RollbackReason::Superseded) if self.followed.is_some() => REPLACED.to_owned(),
             Some(reason) => format!("rolled back: {reason}"),
         })
     }
@@ -150,6 +154,9 @@ impl RolloutState {
             if let Some(last) = &self.last_result {
                 summary["lastResult"] = match last.rolled_back {
                     None => format!("{} promoted", last.candidate),
+                    Some(RollbackReason::Superseded) if self.followed.is_some() => {
+                        format!("{} replaced", last.candidate)
+                    }
                     Some(reason) => format!("{} rolled back: {reason}", last.candidate),
                 }
                 .into();

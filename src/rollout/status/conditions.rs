@@ -21,7 +21,7 @@ use crate::rollout::rules::waiting::WaitReason;
 use crate::rollout::rules::{holds, on_edit, pack_content};
 use crate::rollout::state::active::Phase;
 use crate::rollout::status::report::RolloutReport;
-use crate::rollout::status::revert::reverting;
+use crate::rollout::status::revert::{retrying, reverting};
 use crate::rollout::status::traffic;
 use crate::rollout::status::unsupported::unsupported_fields;
 use crate::rollout::writes::autoscaler;
@@ -242,7 +242,7 @@ fn summary(agent: &AgentContext<'_>, next: &Transition, conditions: &[Condition]
     let is_held = next.state.active.is_none() && agent.candidate.is_some();
     let undeployed = if is_held { holds::wait_for_revert(agent, &next.state) } else { None };
     let undeployed = undeployed.as_ref().map(ToString::to_string);
-    let message = message.or_else(|| reverting(agent, next)).or(undeployed);
+    let message = message.or_else(|| reverting(agent, next)).or_else(|| retrying(agent, next)).or(undeployed);
     let check = if is_on_trial { None } else { images::pending_pull(agent, &next.state) };
     let message = message.or(check).or_else(|| first_version::pending_test(agent, &next.state))?;
     Some(Condition::is_true(ConditionType::Reconciling, Reason::Progressing, message))

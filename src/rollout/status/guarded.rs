@@ -3,6 +3,7 @@
 use super::conditions::Condition;
 use super::{first_version, images, outage};
 use crate::api::conditions::{ConditionType, Reason};
+use crate::api::neighbours::{REREAD_ADVICE, reread_config_maps};
 use crate::api::version::{OnEdit, WORKLOAD_TEMPLATE};
 use crate::api::workload::revert_paths;
 use crate::ids::Weight;
@@ -13,6 +14,7 @@ use crate::rollout::input::deployment::Deployment;
 use crate::rollout::rules::replicas;
 use crate::rollout::state::active::Phase;
 use crate::rollout::state::recorded::RolloutState;
+use crate::rollout::state::replaced::MAX_REPLACED;
 use crate::rollout::state::routing::{Replicas, Routing};
 use crate::text::{counted, some_of};
 
@@ -98,6 +100,7 @@ pub(super) fn problem(
 
 fn warnings(agent: &AgentContext<'_>) -> Vec<String> {
     let mut warnings = agent.world.telling.neighbours.warnings.clone();
+    warnings.extend(held_config_maps(agent));
     let used = &agent.service.name;
     if let Some(named) = agent.world.agent.text("/spec/workloadRef/service")
         && named != used
@@ -154,6 +157,23 @@ pub(super) fn real_share(agent: &AgentContext<'_>, state: &RolloutState) -> Opti
             share.percent()
         )
     })
+}
+
+/// How many releases stable lacks, if newer ones have replaced others.
+pub(super) fn releases_behind(state: &RolloutState) -> Option<String> {
+    let record = state.followed.as_ref().filter(|record| !record.replaced.is_empty())?;
+    let bound = if record.replaced.len() == MAX_REPLACED { "at least " } else { "" };
+    let count = record.replaced.len() + usize::from(!record.is_reverted());
+    Some(format!("stable is {bound}{} behind", counted(count, "release")))
+}
+
+/// Names the edited ConfigMaps that the app could reread, if a rollout holds them back from stable.
+fn held_config_maps(agent: &AgentContext<'_>) -> Option<String> {
+    let candidate = &agent.candidate.as_ref()?.written;
+    let reread = reread_config_maps(&candidate.pod_template());
+    let changes = candidate.content_changes(&agent.stable.written, &agent.key.namespace);
+    let names = some_of(changes.iter().map(|change| &change.before.name).filter(|name| reread.contains(*name)));
+    (!names.is_empty()).then(|| format!("stable does not see the edit of ConfigMap {names}; {REREAD_ADVICE}"))
 }
 
 /// The fields of the template that the candidate changes. A chart may put a random value there.

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::details::RevertState;
 use super::{first_version, guarded, images, revert, traffic};
 use crate::api::conditions::Reason;
-use crate::decision::{Decision, Outcome};
+use crate::decision::{Decision, Outcome, RollbackReason};
 use crate::ids::{RolloutId, Weight};
 use crate::rollout::facts::Fact;
 use crate::rollout::input::context::AgentContext;
@@ -18,7 +18,7 @@ use crate::rollout::rules::pods::room;
 use crate::rollout::rules::transition::Transition;
 use crate::rollout::rules::waiting::{Awaited, WaitCause, WaitReason};
 use crate::rollout::state::active::{ActiveRollout, Phase, PhaseName, StepPosition};
-use crate::rollout::state::recorded::RolloutState;
+use crate::rollout::state::recorded::{REPLACED, RolloutState};
 use crate::rollout::status::waits_for::WaitsFor;
 use crate::rollout::status::why_not_synced;
 use crate::text::counted;
@@ -222,6 +222,9 @@ fn message(agent: &AgentContext<'_>, next: &Transition, waiting: Option<&str>) -
             format!("all steps completed: {}", waiting.unwrap_or("promoting"))
         }
         Some(Phase::Promoting) => format!("promoting: {}", waiting.unwrap_or_default()),
+        Some(Phase::RollingBack { reason: RollbackReason::Superseded }) if next.state.followed.is_some() => {
+            waiting.map_or(REPLACED.to_owned(), |waiting| format!("{REPLACED}: {waiting}"))
+        }
         Some(Phase::RollingBack { reason }) => match waiting {
             Some(waiting) => format!("rolling back: {reason}: {waiting}"),
             None => format!("rolling back: {reason}"),
@@ -245,6 +248,8 @@ fn message(agent: &AgentContext<'_>, next: &Transition, waiting: Option<&str>) -
     let sentences = [
         Some(message).filter(|message| !message.is_empty()),
         guarded::real_share(agent, &next.state),
+        guarded::releases_behind(&next.state),
+        revert::outdated_tests(&next.state),
         traffic::caveat(agent, &next.state).map(str::to_owned),
         images::pending_pull(agent, &next.state),
         first_version::pending_test(agent, &next.state),

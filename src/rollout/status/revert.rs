@@ -83,6 +83,24 @@ pub(super) fn reverting(agent: &AgentContext<'_>, next: &Transition) -> Option<S
     })
 }
 
+/// The same after a failed push, which Serin repeats by itself.
+pub(super) fn retrying(agent: &AgentContext<'_>, next: &Transition) -> Option<String> {
+    let AgentOrigin::Git(git) = &agent.world.origin else { return None };
+    if !matches!(git.decision, DecisionProgress::Pending { .. } | DecisionProgress::Pushing { .. }) {
+        return None;
+    }
+    not_pushed(agent, "rollback", Some(&unreverted_edit(agent, next)?.rollout))
+}
+
+/// Warns that the tests may reject the next good release.
+pub(super) fn outdated_tests(state: &RolloutState) -> Option<String> {
+    let tests = state.followed.as_ref()?.tests.as_ref().filter(|tests| tests.is_reverted)?;
+    Some(format!(
+        "commit {} has also changed the tests, and they still expect the reverted behavior",
+        tests.commit.short()
+    ))
+}
+
 /// Says what to do about the rejected version of a Deployment, with `decisions: false`.
 fn not_reverting(agent: &AgentContext<'_>, next: &Transition) -> Option<String> {
     let decides =

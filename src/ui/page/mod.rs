@@ -96,6 +96,9 @@ impl StateBadge {
             None => ("busy", "In progress"),
             Some(RolloutOutcome::Promoted) if rollout.revert.is_some() => ("back", "Promoted, then reverted"),
             Some(RolloutOutcome::Promoted) => ("good", "Promoted"),
+            Some(outcome @ RolloutOutcome::RolledBack) if outcome.is_replacement(rollout.reason.as_deref()) => {
+                ("skip", "Replaced")
+            }
             Some(RolloutOutcome::RolledBack) => ("back", "Rolled back"),
             Some(RolloutOutcome::Restarted) => ("skip", "Restarted"),
             Some(RolloutOutcome::AgentDeleted) => ("skip", "Agent deleted"),

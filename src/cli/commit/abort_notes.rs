@@ -1,0 +1,25 @@
+//! What the abort of a followed Deployment's rollout does to git, and to users.
+
+use crate::ids::CommitSha;
+use crate::report::status::AgentStatus;
+
+/// Empty in other setups, where the command shows its own edit.
+pub(crate) fn abort_notes(status: &AgentStatus, describe: impl Fn(&CommitSha) -> String) -> Vec<String> {
+    let Some(record) = status.state.as_ref().and_then(|state| state.followed.as_ref()) else { return Vec::new() };
+    if record.is_reverted() {
+        return Vec::new();
+    }
+    let commits = Vec::from_iter(record.unpromoted_commits().into_iter().map(describe));
+    let mut notes = vec![match &commits[..] {
+        [] => "no commit to revert is known; `serin status` will list any suspects".to_owned(),
+        [commit] => format!("Serin reverts commit {commit}, or `serin status` says why it does not"),
+        several => format!(
+            "stable lacks several commits, so Serin reverts none; run `git revert` on the bad ones:\n    {}",
+            several.join("\n    ")
+        ),
+    }];
+    if status.has_outage() {
+        notes.push("stable is failing requests, so users get errors after the abort".to_owned());
+    }
+    notes
+}
