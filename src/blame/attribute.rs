@@ -126,8 +126,11 @@ impl GuiltyCommits {
 
     /// The revert without the edits of other workloads, or the edits in doubt.
     fn attribute(&self, app: &FailedApp) -> Result<PlannedRevert, String> {
-        let is_shown =
-            |edit: &CommitEdit| app.change.overlap(edit) > 0 || app.change.has_entry(&self.files[&edit.place.file]);
+        let is_shown = |edit: &CommitEdit| {
+            app.change.overlap(edit) > 0
+                || app.change.has_keys_of(edit)
+                || app.change.has_entry(&self.files[&edit.place.file])
+        };
         let edits = without_companions(edits_in(&self.files), |edit| {
             let file = &edit.place.file;
             (app.chart_tests.contains(file) || is_never_deployed(file)) && !is_shown(edit)

@@ -35,6 +35,11 @@ fn restored_names(edit: &CommitEdit) -> BTreeSet<String> {
     if ["digest", "image", "tag", "version"].iter().any(|end| key.ends_with(end)) {
         return BTreeSet::new();
     }
+    // Mount paths, and the names of variables and containers, refer to nothing outside of the pod.
+    let list = edit.place.keys.iter().nth_back(2).map(String::as_str);
+    if key == "mountpath" || key == "name" && matches!(list, Some("containers" | "env")) {
+        return BTreeSet::new();
+    }
     let leaves = changed_leaves(&edit.old, &edit.new);
     let old = BTreeSet::from_iter(leaves.values().flat_map(|[old, _]| names(old)));
     let new = BTreeSet::from_iter(leaves.values().flat_map(|[_, new]| names(new)));

@@ -176,6 +176,15 @@ impl LiveChange {
         by_words.max(live_edits.any(|live| edit.contains(live)).into())
     }
 
+    /// Whether the edit of a template adds or removes only keys whose values differ in the pods.
+    pub(super) fn has_keys_of(&self, edit: &CommitEdit) -> bool {
+        let words = Self::literal_words(edit);
+        is_template(&edit.place.file)
+            && words.all().any(|word| !is_common(word))
+            && words.lost.is_subset(&self.context.lost)
+            && words.gained.is_subset(&self.context.gained)
+    }
+
     /// Whether a file is a ConfigMap entry of the pods, both before and after its `change`.
     pub(super) fn has_entry(&self, change: &FileChange) -> bool {
         let is_same =

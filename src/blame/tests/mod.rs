@@ -268,3 +268,64 @@ fn a_repository_that_is_too_large_to_compare_is_a_doubt_if_the_tool_holds_the_re
     app.held = Some(BTreeSet::new());
     assert!(guilty.plan_revert(&app, None).doubt.unwrap().contains("too large to compare"));
 }
+
+/// The doubt about one commit, given as the files before and after. The pods read `config`.
+fn doubt(files: &[(&str, &str, &str)], config: [&str; 2]) -> Option<String> {
+    let [old, new] =
+        config.map(|text| objects(&MANIFESTS.replace("MODEL: small", &format!("config: {}", json!(text)))));
+    let before = files.iter().map(|(file, text, _)| ((*file).to_owned(), (*text).to_owned())).collect();
+    let after = files.iter().map(|(file, _, text)| ((*file).to_owned(), (*text).to_owned())).collect();
+    let app = app("bot", &old, &new);
+    history(&[before, after], 1).blame(&app.change).unwrap().plan_revert(&app, Some(&BTreeSet::new())).doubt
+}
+
+#[test]
+fn a_renamed_key_or_item_shows_in_the_pods_through_a_file_or_through_values() {
+    for config in [
+        ["{max_tokens: 500}", "{max_completion_tokens: 500}"],
+        ["{endpoints: [{name: first, url: 'http://llm'}]}", "{endpoints: [{name: second, url: 'http://llm'}]}"],
+    ] {
+        assert_eq!(doubt(&[("config.yaml", config[0], config[1])], config), None);
+        let [old, new] = config.map(|text| format!("proxy: {text}"));
+        assert_eq!(doubt(&[("values.yaml", &old, &new)], config), None);
+    }
+}
+
+#[test]
+fn a_lock_file_and_an_archive_follow_the_edit_of_their_dependency() {
+    for (name, is_doubted) in [("bot", false), ("postgresql", true)] {
+        let [old, new] =
+            ["2.7.0", "2.8.0"].map(|version| format!("dependencies: [{{name: {name}, version: {version}}}]"));
+        let files = [("a/Chart.yaml", &*old, &*new), ("a/Chart.lock", "x\ny", "v\nw"), ("a/charts/bot.tgz", "x", "y")];
+        assert_eq!(doubt(&files, ["kind", "rude"]).is_some(), is_doubted);
+    }
+    let without_dependency = [("a/values.yaml", "mood: kind", "mood: rude"), ("a/Chart.lock", "x\ny", "v\nw")];
+    assert!(doubt(&without_dependency, ["kind", "rude"]).unwrap().contains("Chart.lock"));
+}
+
+#[test]
+fn a_document_with_the_new_value_is_no_rival() {
+    let app = app("bot", &objects(MANIFESTS), &objects(&MANIFESTS.replace("MODEL: small", "MODEL: short")));
+    let commit =
+        |file: &str, texts: [&str; 2]| history(&texts.map(|text| [(file.to_owned(), text.to_owned())].into()), 1);
+    let guilty = commit("values.yaml", ["terse: false", "terse: true"]).blame(&app.change).unwrap();
+    for (file, is_rival) in [("manual/env.md", false), (".env.example", false), ("shared/env.tpl", true)] {
+        assert_eq!(commit(file, ["", "It can be short."]).rival_of(&guilty, &app.change).is_some(), is_rival, "{file}");
+    }
+}
+
+#[test]
+fn a_template_that_adds_only_keys_of_the_changed_values_is_reverted() {
+    let app = app("bot", &objects(MANIFESTS), &objects(&MANIFESTS.replace("MODEL: small", "MODEL: large")));
+    for (line, is_doubted) in [("MODEL: {{ .Values.model }}", false), ("storage: {{ .Values.size }}", true)] {
+        let files = |model: &str, line: &str| {
+            [
+                ("values.yaml".to_owned(), format!("model: {model}")),
+                ("templates/a.yaml".to_owned(), format!("{{{{ . }}}}\n{line}")),
+            ]
+            .into()
+        };
+        let guilty = history(&[files("small", ""), files("large", line)], 1).blame(&app.change).unwrap();
+        assert_eq!(guilty.plan_revert(&app, Some(&BTreeSet::new())).doubt.is_some(), is_doubted, "{line}");
+    }
+}
