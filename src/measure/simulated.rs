@@ -38,6 +38,8 @@ pub struct SimulatedMetrics {
     answers: Mutex<Option<AnswerScript>>,
     /// Whether an error of the script stands for a server that has no data.
     pub(crate) lacks_data: AtomicBool,
+    /// If set, the result of each test message to stable. An answer cannot express a 4xx status.
+    pub(crate) stable_reply: Mutex<Option<StableReply>>,
 }
 
 /// Each byte is a token.
@@ -59,7 +61,12 @@ impl SimulatedMetrics {
     /// A source without any values.
     pub fn new() -> Self {
         let script: MetricScript = Box::new(|request| Err(format!("no value for metric {:?}", request.target.metric)));
-        Self { script: Mutex::new(script), answers: Mutex::default(), lacks_data: AtomicBool::default() }
+        Self {
+            script: Mutex::new(script),
+            answers: Mutex::default(),
+            lacks_data: AtomicBool::default(),
+            stable_reply: Mutex::default(),
+        }
     }
 
     /// Replaces the script.
@@ -77,6 +84,11 @@ impl SimulatedMetrics {
         request: &MeasurementRequest,
         access: &dyn MeasurementAccess,
     ) -> Result<Observation, String> {
+        if let Some(reply) = self.stable_reply.lock().clone()
+            && request.target.run.is_none()
+        {
+            return Ok(stable_check::observation(reply));
+        }
         let answers = self.answers.lock().clone();
         let count = match (&request.quantity, answers) {
             (MeasuredQuantity::Conversations(cases), Some(answers)) => {

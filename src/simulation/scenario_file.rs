@@ -82,10 +82,26 @@ pub(crate) enum Event {
     Scale(u32),
     /// From now on, a metric has this value.
     Metric(MetricEvent),
+    /// From now on, pods answer test messages like this.
+    Answer(AnswerEvent),
     /// A component stops working.
     Stop(Component),
     /// A component works again.
     Start(Component),
+}
+
+/// An answer to test messages. After the first such event, the assertions grade these answers. The
+/// last event that matches counts, and a message without a match gets a server error.
+#[derive(Clone, Debug, PartialEq, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub(crate) struct AnswerEvent {
+    /// Only pods with this version of the PromptPack, or this image.
+    pub(crate) version: Option<String>,
+    /// Only messages that contain this text.
+    pub(crate) message: Option<String>,
+    /// The answer. Without it, the pods give a server error.
+    pub(crate) text: Option<String>,
 }
 
 /// A replacement in a file of the config branch.

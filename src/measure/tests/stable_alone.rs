@@ -31,14 +31,14 @@ async fn stable_misses_an_answer_only_if_the_fault_is_its_own() {
     for (row, (purpose, stable, candidate, expected)) in [
         (beside, completion("a wrong answer"), good(), "answered"),
         (beside, error("500 Error"), good(), "missed"),
-        (beside, error("401 Unauthorized"), good(), "missed"),
+        (beside, error("401 Unauthorized"), good(), "refused"),
         (beside, Reply::Close, good(), "missed"),
         (beside, error("500 Error"), error("500 Error"), "unclear"),
         (beside, error("429 Busy\r\nretry-after: 0"), good(), "unclear"),
         (beside, error("503 Busy\r\nretry-after: 0"), good(), "unclear"),
         (beside, limit_in_body, good(), "unclear"),
         (alone, error("500 Error"), good(), "missed"),
-        (tested, error("401 Unauthorized"), good(), "missed"),
+        (tested, error("401 Unauthorized"), good(), "refused"),
         (alone, error("404 Not Found"), good(), "unclear"),
     ]
     .into_iter()

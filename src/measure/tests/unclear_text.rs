@@ -84,8 +84,8 @@ async fn text_that_serin_cannot_find_is_no_outage_of_stable() {
         (tested, ERROR, REMARK, StableReply::Answered),
         (beside, REMARK, REMARK, StableReply::Answered),
         (untested, ERROR, EMPTY, missed("empty answer")),
-        (beside, TEXT, DATA, missed("empty answer")),
-        (beside, TEXT, REMARK, missed("empty answer")),
+        (beside, TEXT, DATA, StableReply::Refused("empty answer".to_owned())),
+        (beside, TEXT, REMARK, StableReply::Refused("empty answer".to_owned())),
         (beside, REMARK, ERROR, missed("the stream reports an error")),
     ] {
         let found = observe(purpose, candidate, stable).await.unwrap().details.stable_reply;

@@ -1,5 +1,6 @@
 //! Runs a scenario.
 
+mod answers;
 mod deploy;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,7 +31,7 @@ use crate::rollout::input::measurement::{MeasuredValue, MeasurementRequest};
 use crate::rollout::state::side_records::SideRecord;
 use crate::settings::SourceOptions;
 use crate::simulation::scenario::{Component, Lost, MetricEvent, Move, Push, Resumed, WrittenFile};
-use crate::simulation::scenario_file::{Event, FileEdit, Scenario};
+use crate::simulation::scenario_file::{AnswerEvent, Event, FileEdit, Scenario};
 use crate::simulation::timeline::{Timeline, images, is_candidate_hidden, pack_version, routed_weight};
 use crate::simulation::tool::SimulatedTool;
 use crate::simulation::{RESYNC, Simulation};
@@ -130,6 +131,7 @@ struct Run {
     failing: Arc<Mutex<BTreeSet<String>>>,
     /// The values of metrics, oldest first.
     metrics: Arc<Mutex<Vec<MetricEvent>>>,
+    answers: Vec<AnswerEvent>,
     /// What has happened during all waits. Bounds the time that a scenario takes.
     number_of_events: usize,
 }
@@ -162,6 +164,7 @@ impl Run {
             is_serin_up: true,
             failing,
             metrics,
+            answers: Vec::new(),
             number_of_events: 0,
         }
     }
@@ -233,6 +236,7 @@ impl Run {
                 self.timeline.add(now, &metric.to_string());
                 self.metrics.lock().push(metric.clone());
             }
+            Event::Answer(answer) => self.add_answer(answer),
             Event::Stop(component) => {
                 self.timeline.add(now, &format!("{component} stops"));
                 self.set_up(*component, false);
