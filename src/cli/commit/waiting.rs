@@ -56,7 +56,8 @@ impl RolloutWait {
         if fetched != tip || has_other {
             self.behind_at = Instant::now();
         }
-        let has_started = status.rollout.is_some() && !has_other;
+        // If the tool reports no commits, the release of a newer one may be about to arrive.
+        let has_started = status.rollout.is_some() && !has_other && agent.newer_commit_note().is_none();
         let start_time = if agent.deploy_record().is_some() { FOLLOWED_START_TIME } else { START_TIME };
         if has_started || status.suspension().is_some() || self.behind_at.elapsed() > start_time {
             return Ok(false);
