@@ -34,7 +34,8 @@
 //! 5. Over several passes, the candidate starts (`rollout/rules/start.rs`) behind a closed
 //!    readiness gate (`rollout/rules/isolation`). Its test runs beside the passes, and the result
 //!    wakes the agent (`reconcile/agent/measurements.rs`). The step fails (`rollout/rules/steps`),
-//!    `rollout/rules/rejection.rs` records the rejection, and the plan removes the candidate.
+//!    and stable works (`rollout/rules/before_rollback.rs`). So `rollout/rules/rejection.rs`
+//!    records the rejection, and the plan removes the candidate.
 //! 6. In the next pass, `rollout/rules/decision.rs` returns `Outcome::Reverted`, and `carry_out`
 //!    puts that decision into the outbox of the source.
 //! 7. `Task::Publish` takes it from there, through `commit.rs` to `followed.rs` in
@@ -67,6 +68,7 @@
 //! | stable, candidate | the two versions of an agent: the one in the live `spec`, and the one on trial, from `spec.rollout.candidate` or from an edit in git |
 //! | takeover | the candidate replaces a stable version that cannot serve, and skips the timed pauses (`rollout/input/serving.rs`) |
 //! | step, phase | a step is an entry of `spec.rollout.steps`; a phase says where a rollout stands, such as `Promoting` |
+//! | kept | a failed candidate that is not rolled back, because stable is broken. It *stands in* if it serves |
 //! | promotion, rollback | the two ends of a rollout. A promotion is a commit that gives stable the candidate's version, and the change of the pods that follows. An edit of the spec is already in git, and needs no commit |
 //! | unstable | a version whose pods have restarted or lost their readiness, and have not stayed ready long enough since |
 //! | rejected | a candidate that failed, or whose promotion was reverted. It starts again only after a person changes it, retries it, or reverts its rollback (`rollout/rules/rejection.rs`) |
@@ -134,6 +136,7 @@
 //! | When is a step done, and when does an analysis pass? | `rollout/rules/steps` |
 //! | How many pods and how much traffic does each version get? | `rollout/rules/replicas.rs` and `rollout/rules/routes.rs` |
 //! | When does stable take the traffic in a rollback? | `rollout/rules/rollback.rs` |
+//! | How far back does the revert of a followed Deployment go? | `follow/revert_scope.rs` |
 //! | How is an edit of the spec rolled out and reverted? | `rollout/rules/on_edit.rs` |
 //! | How do people stop Serin without git? | `api/switches.rs`, then `rollout/rules/veto.rs` and `suspended` in `rollout/engine.rs` |
 //! | What does `preset: safe` mean? | `api/preset.rs` |
@@ -175,6 +178,8 @@
 //! * **Following ends an outage, or reports it.** If the live template could serve, then a pod
 //!   serves, or the agent is `Degraded` with the cause. In the twin tests, recovery takes up to one
 //!   pod start and 30 seconds longer than without Serin.
+//! * **Following removes the only version that answers only if a person asks**, and reverts no
+//!   commit for a step that it has passed.
 //! * **A fault stops only its own object, and is shown** after a minute. `Healthy` means that the
 //!   agent runs the version of its manifest, or of the Deployment that it follows.
 //! * **Each write is safe to repeat.** When nothing changes, Serin writes nothing.

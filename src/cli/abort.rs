@@ -17,6 +17,7 @@ use crate::decision::by_hand;
 use crate::decision::by_hand::ManualEdit;
 use crate::decision::content::ContentReturn;
 use crate::report::RolloutOutcome;
+use crate::report::abort_notes::abort_notes;
 use crate::report::status::AgentStatus;
 use crate::rollout::PhaseName;
 use crate::settings::{Environment, GivenSettings};
@@ -75,7 +76,7 @@ async fn abort_in_cluster(agent: &SwitchedAgent, flags: &CommitFlags) -> Result<
     let rollout =
         status.rollout.as_ref().filter(|_| status.phase != PhaseName::Promoting).ok_or_else(|| too_late(&status))?;
     let (id, candidate) = (&rollout.id, &rollout.candidate_version);
-    for note in commit::abort_notes(&status, |commit| commit.short().to_owned()) {
+    for note in abort_notes(&status, |commit| commit.short().to_owned()) {
         print_note(&format!("note: {note}"));
     }
     if flags.dry_run {

@@ -105,6 +105,7 @@ fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
         (Ok(_), None) => format!("{candidate} replaces the stable version at once, without any steps"),
         (_, rollout) => {
             let traffic = match rollout.map(|rollout| rollout.desired_weight) {
+                _ if agent.status.as_ref().is_ok_and(|status| status.has_outage()) => "becomes stable".to_owned(),
                 Some(Weight::FULL) => "keeps all traffic".to_owned(),
                 Some(now) => format!("gets all traffic instead of {now}% once its pods are available"),
                 None => "gets all traffic once its pods are available".to_owned(),

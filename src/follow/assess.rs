@@ -92,6 +92,8 @@ pub(crate) struct SearchBase {
 pub(crate) enum HistoryFinding {
     NotSearched,
     NotFound,
+    /// One or more of these commits may be the cause.
+    Uncertain(Vec<CommitSha>),
     Revert(CommitSha),
     /// The branch still has the edits of these commits, which come newest first.
     Cause(Vec<CommitSha>),
@@ -158,6 +160,7 @@ fn with_finding(version: DeployedVersion, finding: HistoryFinding) -> DeployedVe
     match finding {
         HistoryFinding::NotSearched => version,
         HistoryFinding::NotFound => DeployedVersion { revert: RevertProgress::None, ..version },
+        HistoryFinding::Uncertain(commits) => DeployedVersion { commits, revert: RevertProgress::None, ..version },
         HistoryFinding::Revert(commit) => DeployedVersion { revert: RevertProgress::Deployed(commit), ..version },
         HistoryFinding::Cause(commits) => with_cause(version, commits, RevertProgress::None),
         HistoryFinding::UndoneCause { commits, .. } => with_cause(version, commits, RevertProgress::Committed),

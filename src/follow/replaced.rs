@@ -33,7 +33,10 @@ pub(super) fn note_revert(record: &mut DeployRecord, before: &DeployRecord, find
     let undone = match finding {
         HistoryFinding::UndoneCause { undone, .. } => undone.as_slice(),
         HistoryFinding::Revert(_) => before.version.as_ref().map_or(&[][..], |version| &version.commits),
-        HistoryFinding::Cause(_) | HistoryFinding::NotFound | HistoryFinding::NotSearched => return,
+        HistoryFinding::Cause(_)
+        | HistoryFinding::Uncertain(_)
+        | HistoryFinding::NotFound
+        | HistoryFinding::NotSearched => return,
     };
     let is_undone = |release: &ReplacedRelease| release.commits.iter().any(|commit| undone.contains(commit));
     if let Some(index) = record.replaced.iter().position(is_undone) {

@@ -34,7 +34,7 @@ impl RevertScope<'_> {
         }
         if let Some(step) = self.rejected.failed_step {
             if step.is_shared {
-                return Some("stable has failed in the same way, so a revert may not help".to_owned());
+                return Some("stable has failed too, so a revert may not help".to_owned());
             }
             if self.record.version.as_ref().is_some_and(|version| version.passed_steps > step.index) {
                 return Some(format!("this version has passed step {} in an earlier rollout", step.index + 1));

@@ -32,6 +32,8 @@ pub(crate) enum ChangeResult {
     Replaced,
     /// It was rolled back or refused, or its agent is degraded.
     Failed(String),
+    /// It has failed, but stable is broken. A promotion or a rollback can follow.
+    Kept(String),
     /// Its manifest is refused. New settings or permissions can end that without another commit.
     NotApplied(String),
 }
@@ -42,7 +44,7 @@ impl ChangeResult {
     }
 
     pub(crate) fn is_failure(&self) -> bool {
-        matches!(self, Self::Failed(_) | Self::NotApplied(_))
+        matches!(self, Self::Failed(_) | Self::Kept(_) | Self::NotApplied(_))
     }
 }
 
@@ -164,7 +166,7 @@ impl CommittedChange {
         if status.rollout.as_ref().is_some_and(|rollout| is_meant(&rollout.id)) || retried.is_some() && last.is_none() {
             let is_own = status.rollout.as_ref().is_some_and(|rollout| is_meant(&rollout.id));
             let has_failed = is_own && status.keeps_failed_candidate() && changed(PROMOTE_ANNOTATION).is_none();
-            let result = if has_failed { ChangeResult::Failed } else { ChangeResult::Pending };
+            let result = if has_failed { ChangeResult::Kept } else { ChangeResult::Pending };
             return Some(result(status.message.clone()));
         }
         let last = last?;
@@ -279,7 +281,7 @@ fn history_result(history: &RolloutHistory, status: &AgentStatus) -> Option<Chan
     if (end.is_none() || is_ahead) && status.rollout.as_ref().is_some_and(|rollout| rollout.id == history.rollout) {
         let text = format!("{candidate}: {}", status.message);
         return Some(if status.keeps_failed_candidate() {
-            ChangeResult::Failed(text)
+            ChangeResult::Kept(text)
         } else {
             ChangeResult::Pending(text)
         });

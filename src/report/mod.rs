@@ -12,6 +12,7 @@
 //! | What does a rollout change? | `change` |
 //! | What still works as in earlier formats? | `deprecated`, `old_messages` |
 
+pub(crate) mod abort_notes;
 pub(crate) mod applied;
 pub(crate) mod change;
 mod cluster;

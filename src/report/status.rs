@@ -301,7 +301,10 @@ fn message(status: &AgentStatus, report: &RolloutReport) -> String {
     let drift = status.conditions.iter().filter(|it| it.reason == Reason::ManualChange.to_string());
     let suspension = if status.may_overwrite_changes() { status.suspension() } else { None };
     texts.extend(drift.chain(suspension).map(|condition| condition.message.as_str()));
-    let problems: Vec<&str> = status.problems().map(|problem| problem.message.as_str()).collect();
+    let mut problems = Vec::from_iter(status.problems());
+    // A lost object causes the other problems, and its message has the command that ends an outage.
+    problems.sort_by_key(|problem| problem.reason != Reason::ReferenceLost.to_string());
+    let problems: Vec<&str> = problems.iter().map(|problem| problem.message.as_str()).collect();
     // Longer messages may quote others.
     let is_quoted = |problem: &str| problems.iter().any(|other| *other != problem && other.contains(problem));
     for problem in problems.iter().rev().filter(|problem| !report.message.contains(**problem) && !is_quoted(problem)) {

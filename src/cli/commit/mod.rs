@@ -3,7 +3,6 @@
 //! `serin promote`, `abort`, `resume` and `retry` make the commit that a person could make by hand.
 //! Each of them is a function from `AgentInGit` to `PlannedCommit`.
 
-mod abort_notes;
 mod cluster;
 mod current_rollout;
 mod manifest;
@@ -44,6 +43,7 @@ use crate::git::checkout::{Checkout, MAIN_BRANCH};
 use crate::git::with_prefix;
 use crate::ids::{AgentKey, BranchName, CommitSha, RolloutId, TreePath};
 use crate::object::Object;
+use crate::report::abort_notes::abort_notes;
 use crate::report::status::{AgentStatus, RolloutStatus};
 use crate::rollout::input::freeze::ActiveFreeze;
 use crate::rollout::rules::remembered;
@@ -53,7 +53,6 @@ use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::{ClusterManifest, EditStage, PhaseName};
 use crate::settings::{Environment, GivenSettings, setting_flags};
 
-pub(crate) use abort_notes::abort_notes;
 pub(crate) use cluster::{DecidingCluster, DuringFreeze, find_live_agent};
 
 pub(crate) const HELP: &str = "\

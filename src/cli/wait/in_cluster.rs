@@ -37,7 +37,9 @@ pub(super) fn run(args: &WaitArgs, given: &GivenSettings, environment: &Environm
             let (status, text) = match wait.result(seen.release.as_ref(), seen.agent.as_deref()) {
                 ChangeResult::Pending(text) => (None, text),
                 ChangeResult::Live(text) | ChangeResult::WasLive(text) => (Some(ExitStatus::Ok), text),
-                ChangeResult::Failed(text) | ChangeResult::NotApplied(text) => (Some(ExitStatus::Findings), text),
+                ChangeResult::Failed(text) | ChangeResult::Kept(text) | ChangeResult::NotApplied(text) => {
+                    (Some(ExitStatus::Findings), text)
+                }
                 ChangeResult::Replaced => (Some(ExitStatus::Replaced), "replaced by another release".to_owned()),
             };
             if text != shown {

@@ -279,6 +279,7 @@ fn text_of(result: &ChangeResult) -> &str {
         | ChangeResult::Live(text)
         | ChangeResult::WasLive(text)
         | ChangeResult::NotApplied(text)
+        | ChangeResult::Kept(text)
         | ChangeResult::Failed(text) => text,
         ChangeResult::Replaced => "replaced by a newer commit",
     }

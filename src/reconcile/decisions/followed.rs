@@ -115,7 +115,7 @@ impl EditedFiles<'_> {
                 .push("An earlier release has passed this step. It stays, and gets its own rollout.".to_owned());
         }
         if record.tests.as_ref().is_some_and(|tests| guilty.commits.contains(&tests.commit)) {
-            decision.step_log.push("Not reverted: the tests, which still expect the reverted behavior.".to_owned());
+            decision.step_log.push("Not reverted: the tests, which may still expect the reverted behavior.".to_owned());
         }
         let result = self.revert_commits(&guilty, &app, &paths, decision).await?;
         Ok(RevertAttempt { found, result: result.map(|revert| FollowedRevert { restored, ..revert }) })

@@ -217,21 +217,27 @@ impl Controller {
         paths: &RevertPaths<'_>,
     ) -> Result<HistoryFinding, PassError> {
         let mut cause = None;
+        let mut suspects = None;
         let mut undone = Vec::new();
         for SearchBase { version, record } in bases {
             let change = self.live_change(version, live).await?;
             let history = paths.history(record).await?;
-            if let Ok(guilty) = paths.blame(&history, record, &change).await? {
-                if history.is_undone(&guilty) {
-                    undone.extend_from_slice(&guilty.commits);
+            match paths.blame(&history, record, &change).await? {
+                Ok(guilty) => {
+                    if history.is_undone(&guilty) {
+                        undone.extend_from_slice(&guilty.commits);
+                    }
+                    cause.get_or_insert(guilty.commits);
                 }
-                cause.get_or_insert(guilty.commits);
+                Err(found) => {
+                    suspects.get_or_insert(found.commits);
+                }
             }
             let appeared_at = record.version.as_ref().and_then(|version| version.appeared_at.as_ref());
             undone.extend(appeared_at.and_then(|appeared| history.undone_part(&change, appeared)));
         }
         if undone.is_empty() {
-            return Ok(cause.map_or(HistoryFinding::NotFound, HistoryFinding::Cause));
+            return Ok(cause.map_or(HistoryFinding::Uncertain(suspects.unwrap_or_default()), HistoryFinding::Cause));
         }
         Ok(HistoryFinding::UndoneCause { commits: cause.unwrap_or_else(|| undone[..1].to_vec()), undone })
     }

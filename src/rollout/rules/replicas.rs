@@ -276,6 +276,10 @@ fn back_to_stable(agent: &AgentContext<'_>, at_most: u32) -> DeploymentTargets {
 
 /// The pods of stable during a rollout: its own share, and one for each missing candidate pod.
 fn stable_replicas(agent: &AgentContext<'_>, needed: Replicas, total: u32) -> u32 {
+    // The pods of a stable version that is down would only fail their share of the requests.
+    if matches!(agent.serving(None), Serving::StableDown { .. }) && agent.candidate_available() > 0 {
+        return needed.stable;
+    }
     let missing = needed.candidate.saturating_sub(agent.candidate_available());
     let replicas = needed.stable.saturating_add(missing).min(total);
     // An old status may count candidate pods that are about to terminate, so stable keeps its pods.

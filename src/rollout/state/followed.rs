@@ -54,7 +54,8 @@ pub(crate) struct DeployedVersion {
     /// promotion. `None`: no search was clear, or the version was stable when it appeared. Without
     /// `revertPaths`, it is the first `revision`.
     pub(crate) commit: Option<CommitSha>,
-    /// The commits that it has added to the release before, newest first. Empty once it is stable.
+    /// The commits that it has added to the release before, or else the suspects, newest first.
+    /// Empty once it is stable.
     pub(crate) commits: Vec<CommitSha>,
     /// The most steps that a rollout of it has completed. The engine sets this.
     pub(crate) passed_steps: usize,

@@ -14,6 +14,8 @@ use crate::rollout::state::stable_check::StableFinding;
 use crate::text::{inert, some_of};
 use crate::workload::AgentSide;
 
+const NO_ANSWER_YET: &str = "stable has not answered a test message yet";
+
 pub(super) fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<(Reason, String)> {
     // Otherwise Serin is replacing these pods.
     if agent.stable_deployment.as_ref().and_then(|stable| stable.digest.as_ref()) != Some(&agent.stable.digest) {
@@ -49,7 +51,7 @@ pub(super) fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<
     if let Some(rollout) = &state.active
         && let Some(failure) = state.pods.timers.failure.as_ref().filter(|failure| failure.is_kept)
     {
-        let finding = finding.unwrap_or_else(|| "stable has not answered a test message yet".to_owned());
+        let finding = finding.as_deref().unwrap_or(NO_ANSWER_YET);
         return Some((Reason::StableNotAnswering, format!("{finding}; {}", of_kept(agent, state, rollout, failure))));
     }
     // A restart would not help.
@@ -64,7 +66,8 @@ pub(super) fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<
             format!("{}; {restart}", way_forward(agent, state).as_deref().unwrap_or("check its Secrets and backends"))
         }
     };
-    if let Some(finding) = finding {
+    let has_stand_in = state.pods.running.stand_in.is_some();
+    if let Some(finding) = finding.as_deref().or(has_stand_in.then_some(NO_ANSWER_YET)) {
         return Some((Reason::StableNotAnswering, format!("{finding}; {advice}")));
     }
     if let Some(FirstTestResult::Failed(why)) = state.pods.running.retest.as_ref().map(|test| &test.result) {
@@ -179,9 +182,10 @@ fn by_candidate(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Option<Str
         _ if agent.next_approval(rollout).is_some() => {
             format!("Serin does not skip a manual approval; to end the outage, {promote}")
         }
-        Some(Substitute::Candidate(_))
-            if agent.candidate_available() == 0 && matches!(serving, Serving::StableCutOff { .. }) =>
-        {
+        Some(Substitute::Candidate(_)) if matches!(serving, Serving::StableDown { .. }) => {
+            "the new candidate serves before its tests; if it is worse, deploy the previous release again".to_owned()
+        }
+        Some(Substitute::Candidate(_)) if agent.candidate_available() == 0 => {
             "the candidate takes the traffic once it has a ready pod; if it cannot start, deploy the previous Service"
                 .to_owned()
         }

@@ -96,7 +96,7 @@ pub(super) fn retrying(agent: &AgentContext<'_>, next: &Transition) -> Option<St
 pub(super) fn outdated_tests(state: &RolloutState) -> Option<String> {
     let tests = state.followed.as_ref()?.tests.as_ref().filter(|tests| tests.is_reverted)?;
     Some(format!(
-        "commit {} has also changed the tests, and they still expect the reverted behavior",
+        "commit {} has also changed the tests, so they may still expect the reverted behavior",
         tests.commit.short()
     ))
 }
@@ -129,7 +129,10 @@ fn unreverted_edit<'a>(agent: &AgentContext<'_>, next: &'a Transition) -> Option
 fn has_commit_to_revert(agent: &AgentContext<'_>, state: &RolloutState, rejected: &RejectedCandidate) -> bool {
     let Some(candidate) = &agent.candidate else { return false };
     let stable = &agent.stable.written;
+    let has_several = state.followed.as_ref().is_some_and(|record| record.unpromoted_commits().len() > 1);
+    let is_in_doubt = rejected.failed_step.map_or(has_several, |step| step.is_shared);
     state.deployed_commit().is_some()
+        && !is_in_doubt
         && !revert_paths(&agent.world.agent).is_empty()
         && rejected.removed_by.is_none()
         && state.pods.running.images.moved_tag(stable, &candidate.written, &agent.key.namespace).is_none()

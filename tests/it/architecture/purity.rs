@@ -78,6 +78,7 @@ const PURE: &[&str] = &[
 
 /// Plain data and pure functions of other modules that pure modules may use.
 const PLAIN_DATA: &[&str] = &[
+    "blame::GuiltyCommits",
     "cluster::ClusterError",
     "packed::PackedObject",
     "git::CommitInfo",

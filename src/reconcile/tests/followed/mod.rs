@@ -1,5 +1,7 @@
 //! Agents that follow a Deployment of another tool. The tests play that tool.
 
+mod after;
+mod broken_stable;
 mod costs;
 mod failure_modes;
 mod fault_search;
@@ -10,6 +12,7 @@ mod neighbours;
 mod pins;
 mod released;
 mod restarts;
+mod revert_scope;
 mod reverts;
 mod takeover;
 mod tools;
@@ -140,6 +143,16 @@ impl AgentTest {
         let id = rollout.text("/status/active/id").unwrap();
         let annotate = |live: &mut Object| live.set(&["metadata", "annotations", "serin.dev/abort"], id);
         self.cluster.edit("helm", &key(Kind::AGENT_RUNTIME, "agent"), annotate).unwrap();
+    }
+
+    /// Commits the annotation of a command like `serin promote`, for the rollout at this pointer.
+    fn steer(&mut self, command: &str, pointer: &str) {
+        let id = self.live(Kind::AGENT_ROLLOUT, "agent").unwrap().text(pointer).unwrap().to_owned();
+        self.write(
+            AGENT,
+            &self.in_git(AGENT).replace("annotations: {", &format!("annotations: {{serin.dev/{command}: {id}, ")),
+        );
+        self.fetch();
     }
 
     fn abort_in_cluster(&mut self) {

@@ -36,7 +36,7 @@ impl AgentTest {
     }
 
     #[track_caller]
-    fn assert_verdict(&mut self, start: &str) {
+    pub(super) fn assert_verdict(&mut self, start: &str) {
         let result = self.end_wait(self.begin_wait());
         assert!(result.starts_with(start), "{result}");
     }
@@ -76,7 +76,7 @@ fn a_restart_is_released_only_after_the_new_pods_have_answered() {
     let mut test = guarded("replicas: 2", STEPS);
     test.metrics.set_answers(Arc::new(|_, _| String::new()));
     test.restart_app();
-    test.assert_verdict("True: Pending(\"stable does not answer test messages");
+    test.assert_verdict("False: Failed(\"stable does not answer test messages");
 }
 
 #[test]
@@ -114,10 +114,10 @@ fn a_release_that_serin_does_not_process_never_gets_the_earlier_verdict() {
 #[test]
 fn a_refused_service_fails_the_wait_only_if_it_cuts_off_stable() {
     for (spec, verdict) in [
-        (json!({"selector": {"app": "other"}}), "True: Failed(\"the Service no longer selects the stable pods"),
+        (json!({"selector": {"app": "other"}}), "False: Failed(\"the Service no longer selects the stable pods"),
         (
             json!({"publishNotReadyAddresses": true, "ports": [{"port": 80, "targetPort": "web"}]}),
-            "True: Failed(\"the Service targets port web",
+            "False: Failed(\"the Service targets port web",
         ),
         (json!({"publishNotReadyAddresses": true}), "True: Live("),
     ] {

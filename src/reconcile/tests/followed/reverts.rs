@@ -105,12 +105,13 @@ fn a_git_revert_of_the_rollback_tries_the_version_again() {
 }
 
 #[test]
-fn a_version_that_git_has_reverted_is_not_promoted_while_the_tool_lags() {
+fn a_version_that_git_has_reverted_loses_its_traffic_while_the_tool_lags() {
     let mut test = guarded("replicas: 2", STEPS);
     test.release("1.0.0", "2.0.0", 90);
     test.set("2.0.0", "1.0.0");
-    test.run_for(600);
-    assert_eq!(test.versions(), ["1 bot:1.0.0 brief", "1 bot:2.0.0 brief"]);
+    test.run_for(1);
+    test.run_looking(600, |test| assert_eq!(test.serving()[1], 0));
+    test.assert_status(AgentHealth::Progressing, "to deploy the revert");
     test.deploy();
     test.run_for(30);
     assert_eq!(test.versions(), ["2 bot:1.0.0 brief", "none"]);
@@ -149,7 +150,7 @@ fn a_late_annotation_counts_for_a_release_that_replaces_a_rollout() {
         test.patch(Kind::DEPLOYMENT, &json!({"metadata": {"annotations": {REVISION_ANNOTATION: commit}}}));
     }
     test.run_for(60);
-    assert_eq!(test.in_git(VALUES), FIRST, "{}", test.message());
+    assert_eq!(test.in_git(VALUES), FIRST.replace("1.0.0", "2.0.0"), "{}", test.message());
 }
 
 #[test]

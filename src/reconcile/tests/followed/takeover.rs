@@ -9,7 +9,7 @@ use crate::reconcile::tests::telling::Inbox;
 const APPROVAL: &str = "steps: [{setWeight: 0}, {analysis: {templateName: smoke}}, {pause: {duration: 1h}}, {pause: {}}, {setWeight: 100}]";
 
 /// An agent whose pause lasts longer than these tests.
-fn with_port(steps: &str) -> AgentTest {
+pub(super) fn with_port(steps: &str) -> AgentTest {
     let mut test = installed();
     test.set_mesh("prod", steps.contains("mesh"));
     test.release("host: shop", "host: shop\nport: 8000\ntier: web", 0);
@@ -17,7 +17,7 @@ fn with_port(steps: &str) -> AgentTest {
 }
 
 /// An empty text is no answer. Returns the number of messages to stable.
-fn answer(test: &AgentTest, stable: &'static str, candidate: &'static str) -> Arc<AtomicUsize> {
+pub(super) fn answer(test: &AgentTest, stable: &'static str, candidate: &'static str) -> Arc<AtomicUsize> {
     let questions = Arc::new(AtomicUsize::new(0));
     let counted = Arc::clone(&questions);
     test.metrics.set_answers(Arc::new(move |side, _| match side {
@@ -157,7 +157,7 @@ fn after_a_rollback_to_a_broken_version_the_agent_is_degraded_until_stable_answe
     let mut test = with_port(STEPS);
     answer(&test, "", "go away");
     test.release("brief", "rude", 60);
-    test.deploy();
+    test.release("rude", "brief", 0);
     test.restart();
     test.run_for(300);
     test.assert_status(Degraded, "`kubectl rollout restart deployment/agent -n prod`");

@@ -37,7 +37,7 @@ pub(super) fn run(agent: &AgentContext<'_>, next: &mut Transition) {
         Some(_) => ConversationPurpose::StableBesideCandidate { messages },
         None => ConversationPurpose::StableAlone { messages, was_tested: was_tested(agent) },
     };
-    let attempt = format!("{occasion}/{:?}/{suspect:?}", before.map(|check| check.at));
+    let attempt = format!("{occasion}/{before:?}/{suspect:?}");
     let question =
         StableQuestion { metric: &metric, purpose, suspect: suspect.clone(), name: "stable-check".to_owned(), attempt };
     let Some(result) = question.ask(agent, &mut next.measurements) else { return };

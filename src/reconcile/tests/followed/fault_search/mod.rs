@@ -42,6 +42,12 @@ struct Run {
     host: u64,
     /// How many commits people have made.
     edits: usize,
+    /// The number of commits that the tool has deployed, by the pods that these render.
+    deployed: BTreeMap<String, usize>,
+    /// So many commits are part of a version that has passed its test.
+    passed: usize,
+    /// So many commits were checked for a wrong revert.
+    checked: usize,
 }
 
 impl Run {
@@ -57,7 +63,16 @@ impl Run {
         test.push_files(&[(AGENT, agent.replace("20s}}\nspec", "3m, serin.dev/drain-timeout: 1s}}\nspec"))]);
         let mut trial = Trial::without_faults(test.0);
         trial.log(&format!("{replicas} replicas, routing {routing}"));
-        Self { trial, helper: empty(|_| {}), replicas, host: 0, edits: 0 }
+        Self {
+            trial,
+            helper: empty(|_| {}),
+            replicas,
+            host: 0,
+            edits: 0,
+            deployed: BTreeMap::new(),
+            passed: 0,
+            checked: 0,
+        }
     }
 
     fn with<T>(&mut self, act: impl FnOnce(&mut AgentTest) -> T) -> T {
@@ -83,6 +98,29 @@ impl Run {
             let patch = json!({"metadata": {"annotations": {REVISION_ANNOTATION: test.repository.tip(&test.branch)}}});
             test.cluster.edit("helm", &key(Kind::DEPLOYMENT, "agent"), |it| it.merge(&patch)).unwrap();
         });
+        let version = self.with(|test| without_count(&test.pods_of("agent")));
+        let commits = self.with(|test| test.repository.log(&test.branch).len());
+        self.deployed.entry(version).or_insert(commits);
+    }
+
+    /// Bad versions fail no later than their test, so no commit that has passed it may be reverted.
+    fn check_reverts(&mut self) -> Result<(), String> {
+        let log = self.with(|test| test.repository.log(&test.branch));
+        for revert in log.iter().rev().skip(self.checked) {
+            let Some((_, undone)) = revert.message.split_once("This undoes changes of") else { continue };
+            if let Some(passed) = log.iter().rev().take(self.passed).find(|commit| undone.contains(commit.sha.short()))
+            {
+                return Err(format!(
+                    "{} has passed its test, and was reverted: {}",
+                    passed.sha.short(),
+                    revert.message
+                ));
+            }
+        }
+        self.checked = log.len();
+        let serving = self.with(|test| (test.serving()[1] > 0).then(|| without_count(&test.pods_of("agent-canary"))));
+        self.passed = self.passed.max(serving.and_then(|version| self.deployed.get(&version).copied()).unwrap_or(0));
+        Ok(())
     }
 
     fn with_faults(&mut self, random: &mut SeededRandom) -> Result<(), String> {
@@ -108,10 +146,12 @@ impl Run {
         Ok(())
     }
 
-    /// Serin searches only the last 20 commits. Beyond them, it has to ask a person for the revert.
-    fn revert_beyond_the_search(&mut self) -> Result<(), String> {
+    /// A person chooses among untested commits, and beyond the 20 commits that Serin searches.
+    fn revert_by_hand(&mut self) -> Result<(), String> {
         let (message, [stable, _]) = self.with(|test| (test.message(), test.versions()));
-        if self.edits <= 20 || !message.contains("revert the right one of these suspects") {
+        let is_too_old = self.edits > 20 && message.contains("revert the right one of these suspects");
+        let choices = ["no test tells the commits", "which was rejected too", "no longer has its pod template"];
+        if !is_too_old && !choices.iter().any(|choice| message.contains(choice)) {
             return Ok(());
         }
         let (tag, prompt) = stable.split_once(':').unwrap().1.split_once(' ').unwrap();
@@ -128,7 +168,7 @@ impl Run {
             self.deploy();
             self.run_for(SignedDuration::from_mins(12))?;
         }
-        self.revert_beyond_the_search()?;
+        self.revert_by_hand()?;
         let (values, original, versions) =
             self.with(|test| (test.in_git(VALUES), test.pods_of("agent"), test.versions()));
         let has_host = self.host == 0 || values.contains(&format!("shop{}\n", self.host));
@@ -154,12 +194,17 @@ impl Run {
     }
 }
 
+fn without_count(pods: &str) -> String {
+    pods.trim_start_matches(char::is_numeric).to_owned()
+}
+
 impl Search for Run {
     fn trial(&mut self) -> &mut Trial {
         &mut self.trial
     }
 
     fn check(&mut self) -> Result<(), String> {
+        self.check_reverts()?;
         self.with(|test| {
             let ([stable, candidate], serving) = (test.versions(), test.serving());
             let is_bad = |pods: &str| ["bad", "rude", "lost"].iter().any(|word| pods.contains(word));

@@ -1,10 +1,12 @@
 //! The same search with releases that break stable: if the live template could serve, then a pod
-//! serves, or the agent is `Degraded` with the cause.
+//! serves, or the agent is `Degraded` with the cause. No rollback removes the only version that
+//! answers.
 
 use jiff::Timestamp;
 use parking_lot::Mutex;
 
 use super::*;
+use crate::decision::RollbackReason;
 
 /// Serin asks stable once a minute, and a fault can make it repeat any step.
 const TIME_TO_NOTICE: SignedDuration = SignedDuration::from_mins(2);
@@ -33,6 +35,8 @@ struct OutageSearch {
     with_old_key: Arc<Mutex<Vec<Value>>>,
     /// Since when no pod has served, without a status that says so.
     silent_since: Option<Timestamp>,
+    /// The rollout whose candidate was the only version with a valid key at the last check.
+    only_answering: Option<String>,
 }
 
 impl OutageSearch {
@@ -56,7 +60,7 @@ impl OutageSearch {
                 .to_owned()
             }));
         });
-        Self { run, with_old_key, silent_since: None }
+        Self { run, with_old_key, silent_since: None, only_answering: None }
     }
 
     fn rotate_key(&mut self, annotation: &str, turn: u64) {
@@ -80,6 +84,11 @@ impl OutageSearch {
                 16..20 => self.rotate_key(RESTARTED_AT_ANNOTATION, turn),
                 20..25 => self.rotate_key("checksum/key", turn),
                 25..40 => self.run.deploy(),
+                43..46 => {
+                    self.run.set("tag", &format!("rude{turn}"));
+                    self.run.deploy();
+                    self.rotate_key("checksum/key", turn);
+                }
                 40..43 => self.run.trial.restart(),
                 _ => self.run_with_late_watches(SignedDuration::from_secs([1, 15, 90][pick(random, 3)]))?,
             }
@@ -111,19 +120,44 @@ impl OutageSearch {
         self.check_resync_writes_nothing()
     }
 
+    /// Nobody aborts here, so each rejection is Serin's own.
+    fn check_rollback(&mut self) -> Result<(), String> {
+        let state = self.run.with(|test| json!(test.live(Kind::AGENT_ROLLOUT, "agent").unwrap().at("/status")));
+        let [stable, candidate] = self.run.with(|test| test.templates());
+        let service = self.run.with(|test| test.live(Kind::SERVICE, "agent").unwrap());
+        let with_old_key = self.with_old_key.lock();
+        // If the Service cuts stable off, a rejected candidate keeps serving.
+        let is_down = with_old_key.contains(&stable) && fits(&stable, &service);
+        let mut rejected = state["rejected"].as_array().into_iter().flatten();
+        if let Some(rollout) = self.only_answering.take()
+            && is_down
+            && rejected.any(|rejected| {
+                rejected["rollout"] == rollout && rejected["reason"] == json!(RollbackReason::AnalysisFailed)
+            })
+        {
+            return Err(format!("rollout {rollout} was rolled back, although only its candidate answers"));
+        }
+        if is_down && !with_old_key.contains(&candidate) && state["active"]["phase"] == "Stepping" {
+            self.only_answering = state["active"]["id"].as_str().map(str::to_owned);
+        }
+        Ok(())
+    }
+
     fn is_served(&mut self) -> bool {
         let (templates, ready) = self.run.with(|test| (test.templates(), test.serving()));
         let service = self.run.with(|test| test.live(Kind::SERVICE, "agent").unwrap());
         let mut with_old_key = self.with_old_key.lock();
         with_old_key.retain(|template| templates.contains(template));
-        templates.iter().zip(ready).any(|(template, ready)| {
-            ready > 0
-                && !with_old_key.contains(template)
-                && template["metadata"]["labels"]["tier"] == service.spec()["selector"]["tier"]
-                && template["spec"]["containers"][0]["ports"][0]["containerPort"]
-                    == service.spec()["ports"][0]["targetPort"]
-        })
+        templates
+            .iter()
+            .zip(ready)
+            .any(|(template, ready)| ready > 0 && !with_old_key.contains(template) && fits(template, &service))
     }
+}
+
+fn fits(template: &Value, service: &Object) -> bool {
+    template["metadata"]["labels"]["tier"] == service.spec()["selector"]["tier"]
+        && template["spec"]["containers"][0]["ports"][0]["containerPort"] == service.spec()["ports"][0]["targetPort"]
 }
 
 impl Search for OutageSearch {
@@ -132,6 +166,7 @@ impl Search for OutageSearch {
     }
 
     fn check(&mut self) -> Result<(), String> {
+        self.check_rollback()?;
         let (now, could_serve, guarded) =
             self.run.with(|test| (test.clock.now(), !test.pods_of("agent").contains("bad"), test.condition("Guarded")));
         let reason = guarded.unwrap_or_default()["reason"].take();

@@ -12,6 +12,9 @@ pub(crate) fn abort_notes(status: &AgentStatus, describe: impl Fn(&CommitSha) ->
     let commits = Vec::from_iter(record.unpromoted_commits().into_iter().map(describe));
     let mut notes = vec![match &commits[..] {
         [] => "no commit to revert is known; `serin status` will list any suspects".to_owned(),
+        [commit] if record.commit().is_none() => {
+            format!("commit {commit} is only a suspect, so you decide whether to revert it")
+        }
         [commit] => format!("Serin reverts commit {commit}, or `serin status` says why it does not"),
         several => format!(
             "stable lacks several commits, so Serin reverts none; run `git revert` on the bad ones:\n    {}",

@@ -1,0 +1,14 @@
+apiVersion: serin.dev/v1alpha1
+kind: Scenario
+description: Stable fails the same case, so Serin rolls back and leaves the revert to a person.
+manifests: followed
+path: serin
+agent: shop/bot
+events:
+  - answer: {text: In 5 days.}
+  - deploy: app
+  - wait: 1m
+  - answer: {text: Soon.}
+  - edit: {path: app/deployment.yaml, from: "bot:1.3", to: "bot:1.4"}
+  - deploy: app
+  - wait: 1m
