@@ -14,7 +14,7 @@ spec:
       - setWeight: 0
       - analysis: { templateName: refunds }
       - setWeight: 50
-      - pause: { duration: 10m }
+      - pause: { duration: 1m }
       - setWeight: 100
 ---
 apiVersion: omnia.altairalabs.ai/v1alpha1

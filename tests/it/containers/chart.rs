@@ -77,8 +77,11 @@ async fn a_release_of_helm_is_handed_over_guarded_and_given_back_without_a_faile
     let output = serin_in(site.clone.directory(), &["init", "--namespace", &site.namespace]);
     assert_eq!(output.code, 0, "{}{}", output.stdout, output.stderr);
     let next_steps = output.stdout;
-    let manifests =
-        site.clone.read(MANIFESTS).replace("10m", "5s").replace(r"regex, value: '\S'", "not-icontains, value: voucher");
+    let manifests = site
+        .clone
+        .read(MANIFESTS)
+        .replace("duration: 1m", "duration: 5s")
+        .replace(r"regex, value: '\S'", "not-icontains, value: voucher");
     let manifests =
         manifests.replacen("metadata:\n", "metadata:\n  annotations: {serin.dev/registration-delay: 2s}\n", 1);
     site.clone.push_file(MANIFESTS, &manifests, "roll out with Serin");

@@ -91,10 +91,11 @@ async fn a_release_of_helm_joins_is_guarded_and_leaves_without_a_failed_request(
         0,
         "Set `replicas` in assistant/values.yaml to 0",
     );
-    let manifests =
-        site.clone.read(&agent).replace("10m", "3s").replace(r"regex, value: '\S'", "not-icontains, value: voucher");
-    let manifests =
-        manifests.replacen("metadata:\n", "metadata:\n  annotations: {serin.dev/registration-delay: 2s}\n", 1);
+    let manifests = site
+        .clone
+        .read(&agent)
+        .replace("duration: 1m", "duration: 3s")
+        .replace(r"regex, value: '\S'", "not-icontains, value: voucher");
     site.clone.push_file(&agent, &manifests, "guard the assistant");
     site.install_as_init_says();
     serin(&["wait", "--timeout=4m"], 0, "not guarded");

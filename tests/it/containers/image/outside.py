@@ -39,7 +39,7 @@ askers: dict[int, str] = {}
 questions: set[str] = set()
 metric: dict[str, float | None] = {"value": 0, "failedAt": None}
 outage = threading.Event()
-# The keys and the model names that the model refuses.
+# The keys and the model names that the model refuses. "NAME MESSAGE" refuses one message with that model or tool.
 revoked: set[str] = set()
 contenders = threading.Barrier(2)
 # The address of a Service stays, and each search of the DNS takes several requests.
@@ -227,7 +227,8 @@ class Handler(BaseHTTPRequestHandler):
         if chat["model"] == "broken" or outage.is_set():
             self.answer(500, {"error": {"message": "the model is broken", "type": "server_error"}})
             return
-        if key in revoked or chat["model"] in revoked:
+        names = [chat["model"], *tools]
+        if revoked & {key, chat["model"], *(f"{name} {chat['messages'][-1]['content']}" for name in names)}:
             self.answer(403, {"error": {"message": "access is revoked", "type": "invalid_request_error"}})
             return
         word, _, rest = chat["messages"][-1]["content"].partition(" ")

@@ -7,16 +7,22 @@ import socket
 from contextlib import closing
 from http.client import HTTPConnection
 from http.server import BaseHTTPRequestHandler
+from pathlib import Path
 from socketserver import ThreadingTCPServer
 from urllib.parse import urlsplit
 
 MODEL_URL = urlsplit(os.environ["MODEL_URL"])
 MODEL_HOST = socket.gethostbyname(MODEL_URL.hostname or "")
+TOOL = Path("/switches/tool")
 
 
 def ask_model(messages: list[dict[str, str]]) -> tuple[int, bytes]:
     # The model repeats its name, so each answer identifies the image.
-    chat = {"model": os.environ["BUILD"], "messages": [{"role": "system", "content": os.environ["PROMPT"]}, *messages]}
+    chat = {
+        "model": os.environ["BUILD"],
+        "messages": [{"role": "system", "content": os.environ["PROMPT"]}, *messages],
+        "tools": [{"function": {"name": TOOL.read_text()}}] if TOOL.exists() else [],
+    }
     headers = {"Authorization": f"Bearer {os.environ['MODEL_KEY']}"}
     with closing(HTTPConnection(MODEL_HOST, MODEL_URL.port)) as connection:
         connection.request("POST", f"{MODEL_URL.path}/chat/completions", json.dumps(chat).encode(), headers)

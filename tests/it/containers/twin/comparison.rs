@@ -18,6 +18,8 @@ const INTERVAL: Duration = Duration::from_millis(500);
 const REACTION: Duration = Duration::from_secs(10);
 /// Serin's aim for finding that stable is broken.
 const DETECTION: Duration = Duration::from_secs(30);
+/// Serin's aim for a rollout with the generated steps.
+const ROLLOUT: Duration = Duration::from_secs(90);
 /// A pod that starts more slowly is stuck, and must not raise the allowance further.
 const SLOWEST_POD_START: Duration = Duration::from_secs(45);
 /// An operation ends with this many successful requests.
@@ -38,6 +40,8 @@ pub(super) enum Limit {
     /// The plain app runs a bad version throughout, so its count is no measure. The guarded app may
     /// fail for one pod start and [`DETECTION`] in all.
     Recovery,
+    /// The change needs a whole rollout. The app may fail for two pod starts and [`ROLLOUT`] longer.
+    Rollout,
 }
 
 /// How slow the machine was during an operation.
@@ -74,6 +78,7 @@ impl Limit {
             Self::Plain => plain_failures,
             Self::PodRace => plain_failures + sent_in(measured + REACTION),
             Self::Detection => plain_failures + sent_in(measured + DETECTION),
+            Self::Rollout => plain_failures + sent_in(measured + delays.pod_start + ROLLOUT),
             Self::Recovery => plain_failures.min(sent_in(measured + DETECTION)),
         }
     }

@@ -22,7 +22,7 @@ async fn variant_the_guarded_app_is_rolled_back_rebuilt_and_leaves_like_the_plai
         twins.restart().await;
     };
     twins.compare("release and restart", Limit::Plain, State::Healthy("1.1.0"), release).await;
-    twins.set_pace(Pace::Default).await;
+    twins.set_pace(Pace::Slow).await;
     let roll_back = async {
         twins.site.outside.revoke("1.1.0").await;
         twins.both(|app| app.helm(&["rollback", AGENT]));

@@ -7,15 +7,17 @@
 //! | `twins` | both installations, and what a team does to them |
 //! | `comparison` | the traffic, and how many requests may fail |
 //! | `state` | the state after an operation, in the pods and in `serin status` |
-//! | `keys`, `lifecycle`, `releases`, `services`, `tags` | the tests |
+//! | the others | the tests |
 
 mod app;
 mod comparison;
 mod state;
 mod twins;
 
+mod busy_team;
 mod keys;
 mod lifecycle;
+mod migrations;
 mod releases;
 mod services;
 mod tags;

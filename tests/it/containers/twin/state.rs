@@ -24,6 +24,8 @@ pub(super) enum State {
     /// The plain app fails. Serin has rolled that version back, and the only pod runs this build.
     /// The agent is `Degraded`, because Serin cannot revert the version in git.
     Rejected(&'static str),
+    /// The agent is `Degraded`. Its only pod is a failed candidate, which answers like the plain app.
+    StandingIn(&'static str),
     /// The agent is gone, and the only pod answers like the plain app.
     Unguarded(&'static str),
 }
@@ -80,7 +82,9 @@ impl Twins {
         let is_plain_right = match expected {
             State::Rejected(_) => plain.answer.is_none(),
             State::Pinned { plain: build, .. } => plain.build() == Some(build),
-            State::Healthy(_) | State::Paused { .. } | State::Unguarded(_) => plain.answer == newest.answer,
+            State::Healthy(_) | State::Paused { .. } | State::StandingIn(_) | State::Unguarded(_) => {
+                plain.answer == newest.answer
+            }
         };
         require(is_plain_right, format!("the plain app has {plain:?}, the guarded one {newest:?}"))?;
 
@@ -106,6 +110,10 @@ impl Twins {
                 let is_rejected = status["rollout"].is_null() && status["rejectedCandidates"].is_array();
                 require(is_rejected, format!("no version is rejected: {}", status["message"]))?;
                 newest.is_named_by(&status["stableVersion"])
+            }
+            State::StandingIn(build) => {
+                newest.runs(CANDIDATE, build)?;
+                newest.is_named_by(&self.status("Degraded")?["rollout"]["candidateVersion"])
             }
             State::Unguarded(build) => {
                 require(self.site.agent().await.is_null(), "the agent still exists".to_owned())?;

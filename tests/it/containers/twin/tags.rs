@@ -24,7 +24,7 @@ async fn variant_a_floating_tag_is_guarded() {
     let healthy = State::Healthy("1.1.0");
     twins.compare("floating tag, good push", Limit::Zero, healthy, push_and_restart("1.1.0")).await;
 
-    twins.set_pace(Pace::Default).await;
+    twins.set_pace(Pace::Slow).await;
     twins.compare("floating tag, restart without a push", Limit::Plain, healthy, twins.restart()).await;
     assert!(twins.site.active_rollout().await.is_null());
 }

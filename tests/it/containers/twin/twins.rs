@@ -3,7 +3,7 @@
 use std::cell::{Cell, RefCell};
 use std::process::Command;
 
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::app::App;
@@ -16,15 +16,22 @@ use crate::containers::support::registry::Registry;
 use crate::support::site::AGENT;
 
 const VALUES: &str = "assistant/values.yaml";
+const SERIN_VALUES: &str = ".serin-values.yaml";
+const PAUSE: &str = "duration: 1m";
+const DELAY: &str = "registration-delay: 3s";
+/// The ServiceAccounts that a release may give the pods.
+pub(super) const ACCOUNTS: [&str; 2] = ["assistant", "renamed"];
 /// The build that the twins run at first.
 pub(super) const FIRST: &str = "1.0.0";
 
 /// How long a rollout waits.
 #[derive(Clone, Copy)]
 pub(super) enum Pace {
-    /// As `serin init` writes it. The pause of 10 minutes is longer than any wait of a test.
-    Default,
-    /// With that pause, but without the 30 seconds for cloud load balancers.
+    /// As `serin init` writes it.
+    Generated,
+    /// With a pause of 10 minutes, which is longer than any wait of a test. The twins start so.
+    Slow,
+    /// With that pause, but without the delay for load balancers.
     NoRegistrationDelay,
     /// With a pause of 2 seconds, for rollouts that must run all steps.
     Quick,
@@ -75,8 +82,12 @@ impl Twins {
         let output = self.serin(&["init", "--follow"]);
         assert_eq!(output.code, 0, "{}", output.stderr);
         self.manifests = self.site.clone.read(&self.agent_file());
-        assert!(self.manifests.contains("pause: { duration: 10m }"), "{}", self.manifests);
-        self.site.clone.push_file(&self.agent_file(), &self.manifests, "guard the assistant");
+        assert!(self.manifests.contains(PAUSE) && self.manifests.contains(DELAY), "{}", self.manifests);
+        self.site.clone.push_file(&self.agent_file(), &self.with_pace(Pace::Slow), "guard the assistant");
+        let mut values: Value = serde_saphyr::from_str(&self.site.clone.read(SERIN_VALUES)).unwrap();
+        values["settings"]["sources"][0]["serviceAccounts"].as_array_mut().unwrap().extend(ACCOUNTS.map(Value::from));
+        values["settings"]["sources"][0]["revertPaths"] = json!([AGENT]);
+        self.site.clone.push_file(SERIN_VALUES, &values.to_string(), "allow reverts and more ServiceAccounts");
         self.site.install_as_init_says();
         let stable = format!("{AGENT}-stable");
         self.site.until("stable is available", || async { self.site.replicas(&stable).await == Some((1, 1)) }).await;
@@ -94,15 +105,36 @@ impl Twins {
         serin_in(self.site.clone.directory(), &[arguments, &cluster].concat())
     }
 
+    fn with_pace(&self, pace: Pace) -> String {
+        let undelayed = self.manifests.replace(DELAY, "registration-delay: 0s");
+        match pace {
+            Pace::Generated => self.manifests.clone(),
+            Pace::Slow => self.manifests.replace(PAUSE, "duration: 10m"),
+            Pace::NoRegistrationDelay => undelayed.replace(PAUSE, "duration: 10m"),
+            Pace::Quick => undelayed.replace(PAUSE, "duration: 2s"),
+        }
+    }
+
+    /// Uses the generated steps, with reverts. A second case has this `message`, and both forbid "five".
+    pub(super) async fn with_generated_steps(mut self, message: &str) -> Self {
+        assert!(self.manifests.contains("revertPaths: []"), "{}", self.manifests);
+        self.manifests = self.manifests.replace("revertPaths: []", &format!("revertPaths: [{AGENT}]"));
+        let forbidden = "{ type: not-icontains, value: five }";
+        self.manifests = self.manifests.replace(r"{ type: regex, value: '\S' }", forbidden);
+        self.manifests += &format!("            - turns: [{{ message: {message}, assert: [{forbidden}] }}]\n");
+        self.set_pace(Pace::Generated).await;
+        self
+    }
+
+    /// The chart's values on the branch.
+    pub(super) fn values(&self) -> String {
+        self.site.clone.pull();
+        self.site.clone.read(VALUES)
+    }
+
     /// Edits the agent in git, and waits until Serin has applied it.
     pub(super) async fn set_pace(&self, pace: Pace) {
-        let annotated = "metadata:\n  annotations: {serin.dev/registration-delay: 0s}\n";
-        let undelayed = self.manifests.replacen("metadata:\n", annotated, 1);
-        let manifests = match pace {
-            Pace::Default => self.manifests.clone(),
-            Pace::NoRegistrationDelay => undelayed,
-            Pace::Quick => undelayed.replace("duration: 10m", "duration: 2s"),
-        };
+        let manifests = self.with_pace(pace);
         let read_pace = || async {
             let agent = self.site.agent().await;
             json!([agent["metadata"]["annotations"]["serin.dev/registration-delay"], agent["spec"]["rollout"]["steps"]])

@@ -10,6 +10,9 @@ secretName: model-key
 component: ""
 # A pod label that the Deployment selects.
 instance: ""
+account: ""
+# The app rereads this for each request.
+tool: ""
 # The pipeline sets these two.
 key: ""
 clusterIP: ""

@@ -29,6 +29,22 @@ spec:
     - name: http
       port: 8080
       targetPort: {{ .Values.port }}
+{{- with .Values.account }}
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: {{ . }}
+{{- end }}
+{{- with .Values.tool }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: switches
+data:
+  tool: {{ . }}
+{{- end }}
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -57,12 +73,21 @@ spec:
         checksum/secret: {{ .Values.key | sha256sum }}
     spec:
       securityContext: { runAsNonRoot: true, seccompProfile: { type: RuntimeDefault } }
+      {{- with .Values.account }}
+      serviceAccountName: {{ . }}
+      {{- end }}
+      {{- if .Values.tool }}
+      volumes: [{ name: switches, configMap: { name: switches } }]
+      {{- end }}
       containers:
         - name: assistant
           image: {{ .Values.repository }}:{{ .Values.tag }}
           ports:
             - name: http
               containerPort: {{ .Values.port }}
+          {{- if .Values.tool }}
+          volumeMounts: [{ name: switches, mountPath: /switches }]
+          {{- end }}
           envFrom:
             - configMapRef:
                 name: {{ .Values.promptName }}
