@@ -41,8 +41,10 @@ const PLACES: &[&str] = &[
     "rollout/status/released.rs",
     "rollout/status/outage.rs::problem",
     "rollout/status/outage.rs::describe",
+    "rollout/status/outage.rs::finding",
     // A revert or another decision is not committed.
     "blame",
+    "follow/revert_scope.rs",
     "reconcile/decisions",
     "reconcile/sources/request_book.rs",
     "rollout/input/git.rs",
@@ -64,6 +66,7 @@ const PLACES: &[&str] = &[
 
 /// How the other strings in these places begin. None of them is shown as a message of its own.
 const OTHER_TEXTS: &[&str] = &[
+    "An earlier release has passed",
     "Not reverted: ",
     "This undoes changes",
     "# Serin has restored",
