@@ -4,7 +4,6 @@ use AgentHealth::{Degraded, Healthy, Invalid};
 
 use super::takeover::{answer, with_port};
 use super::*;
-use crate::cluster::simulated::PodCount;
 use crate::rollout::input::measurement::StableReply;
 
 const SERVES: &str = "the failed candidate serves in its place";
@@ -88,7 +87,7 @@ fn a_failed_candidate_serves_unproven_until_a_person_promotes_it() {
 fn a_fix_replaces_the_stand_in_without_a_gap_even_after_one_that_does_not_start() {
     let mut test = standing_in(STEPS);
     let is_served = |test: &AgentTest| {
-        assert!(test.serving()[1] > 0 || test.pods_of("agent-stable").contains("2.0.0"), "{}", test.message())
+        assert!(test.serving()[1] > 0 || test.pods_of("agent-stable").contains("2.0.0"), "{}", test.message());
     };
     test.release("1.0.0", "bad", 0);
     test.run_looking(90, is_served);

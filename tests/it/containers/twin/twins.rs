@@ -121,7 +121,8 @@ impl Twins {
         self.manifests = self.manifests.replace("revertPaths: []", &format!("revertPaths: [{AGENT}]"));
         let forbidden = "{ type: not-icontains, value: five }";
         self.manifests = self.manifests.replace(r"{ type: regex, value: '\S' }", forbidden);
-        self.manifests += &format!("            - turns: [{{ message: {message}, assert: [{forbidden}] }}]\n");
+        let case = format!("            - turns: [{{ message: {message}, assert: [{forbidden}] }}]\n");
+        self.manifests += &case;
         self.set_pace(Pace::Generated).await;
         self
     }

@@ -126,7 +126,8 @@ impl Run {
     fn with_faults(&mut self, random: &mut SeededRandom) -> Result<(), String> {
         self.trial.begin_faults(random);
         for turn in 1..100 + random.below(50) {
-            match random.below(100) {
+            let action = random.below(100);
+            match action {
                 0..5 => self.set("tag", &format!("{}{turn}", ["good", "good", "bad"][pick(random, 3)])),
                 5..10 => self.set("prompt", &format!("{}{turn}", ["kind", "rude"][pick(random, 2)])),
                 10..13 => {
@@ -141,6 +142,11 @@ impl Run {
                     self.with(|test| test.cluster.delete_by_hand("kubectl", &key(kind, "agent")));
                 }
                 _ => self.run_for(SignedDuration::from_secs([1, 15, 30][pick(random, 3)]))?,
+            }
+            // Serin reverts by itself only a commit that has had a test of its own.
+            if action < 10 && turn % 2 == 0 {
+                self.deploy();
+                self.run_for(SignedDuration::from_secs(30))?;
             }
         }
         Ok(())
