@@ -7,7 +7,7 @@ use crate::api::prompt_pack::is_same_version;
 use crate::api::workload::revert_paths;
 use crate::cli::commit::{AgentInGit, nothing_to_do};
 use crate::cli::common::clone::UserClone;
-use crate::cli::exit::Failure;
+use crate::cli::exit::{ExitStatus, Failure};
 use crate::ids::CommitSha;
 use crate::report::status::{AgentCondition, RolloutStatus};
 use crate::rollout::state::followed::DeployRecord;
@@ -33,8 +33,15 @@ impl AgentInGit {
         Err(nothing_to_do(&format!("{why} {awaited} has not started")).hint("serin status shows when it starts"))
     }
 
+    /// Whether a command should wait, given the `failure` of its plan. If the tool reports no
+    /// commits, a valid plan can still name the rollout that a deployed commit is about to replace.
+    pub(super) fn is_early(&self, failure: Option<&Failure>) -> bool {
+        let lacks_rollout = failure.is_some_and(|failure| failure.status() == ExitStatus::NotFound);
+        lacks_rollout && self.expects_rollout() || self.newer_commit_note().is_some()
+    }
+
     /// Whether there is a version whose rollout is in progress, or may start soon.
-    pub(super) fn expects_rollout(&self) -> bool {
+    fn expects_rollout(&self) -> bool {
         // Right after a deploy, the status still describes the previous release.
         let has_newer_commit = self.has_unrecorded_commit
             || self
@@ -153,6 +160,14 @@ mod tests {
             let mut idle = AgentInGit { has_unrecorded_commit, ..followed(record) };
             idle.status.as_mut().unwrap().rollout = None;
             assert!(idle.expects_rollout());
+        }
+    }
+
+    #[test]
+    fn a_valid_plan_waits_while_a_newer_commit_may_be_arriving() {
+        for (last, is_early) in [("a", false), ("b", true)] {
+            let agent = followed(json!({"digest": FIRST, "commit": "a", "appearedAt": "a", "searched": last}));
+            assert_eq!(agent.is_early(None), is_early);
         }
     }
 

@@ -348,9 +348,7 @@ pub(crate) fn run(
             if let Some(state) = state.filter(|state| remembered::are_needed(state, &as_written)) {
                 manifest.restore_proven_pods(&clone, state).await?;
             }
-            let is_early = awaits_rollout
-                && agent.expects_rollout()
-                && plan(&agent).is_err_and(|it| it.status() == ExitStatus::NotFound);
+            let is_early = awaits_rollout && agent.is_early(plan(&agent).err().as_ref());
             if !is_early || !wait.goes_on(&agent, &tip, fetched.as_ref()).await? {
                 break (cluster, agent);
             }

@@ -53,10 +53,9 @@ impl RolloutWait {
     ) -> Result<bool, Failure> {
         let (Some(fetched), Ok(status)) = (fetched, &agent.status) else { return Ok(false) };
         let has_other = agent.check_rollout_of("").is_err();
-        if fetched != tip || has_other {
+        if has_other || fetched != tip && status.rollout.is_none() {
             self.behind_at = Instant::now();
         }
-        // If the tool reports no commits, the release of a newer one may be about to arrive.
         let has_started = status.rollout.is_some() && !has_other && agent.newer_commit_note().is_none();
         let start_time = if agent.deploy_record().is_some() { FOLLOWED_START_TIME } else { START_TIME };
         if has_started || status.suspension().is_some() || self.behind_at.elapsed() > start_time {
