@@ -232,7 +232,12 @@ impl AgentTest {
         self.run_for(5);
         let after = self.kept_by_upgrades();
         assert_eq!(Vec::from_iter(after.keys()), Vec::from_iter(before.keys()), "{}", release.display());
-        for (key, fields) in before {
+        for (key, mut fields) in before {
+            // Up to 0.5.0, only the active rollout has the number of passed steps.
+            let passed = "/3/3/passedSteps";
+            if fields.pointer(passed).is_none() && after[&key].pointer(passed).is_some() {
+                fields[3][3]["passedSteps"] = fields[3][0]["stepsDone"].clone();
+            }
             assert_eq!(after[&key], fields, "{}: {key}", release.display());
         }
     }
