@@ -183,7 +183,8 @@ fn by_candidate(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Option<Str
             format!("Serin does not skip a manual approval; to end the outage, {promote}")
         }
         Some(Substitute::Candidate(_)) if matches!(serving, Serving::StableDown { .. }) => {
-            "the new candidate serves before its tests; if it is worse, deploy the previous release again".to_owned()
+            "the new candidate serves before its tests; if it is worse, deploy the last release that answered"
+                .to_owned()
         }
         Some(Substitute::Candidate(_)) if agent.candidate_available() == 0 => {
             "the candidate takes the traffic once it has a ready pod; if it cannot start, deploy the previous Service"
