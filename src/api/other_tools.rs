@@ -1,7 +1,5 @@
 //! The annotations and labels that Helm, Argo CD and Flux define.
 
-use serde_json::{Value, json};
-
 use crate::api::names::{ON_DELETE_ANNOTATION, ON_DELETE_RELEASE};
 use crate::object::Object;
 
@@ -63,31 +61,10 @@ fn has_flux_option(object: &Object, (name, value): (&str, &str)) -> bool {
     [object.label(&name), object.annotation(&name)].into_iter().flatten().any(|it| it.eq_ignore_ascii_case(value))
 }
 
-fn items(list: Option<&str>) -> impl Iterator<Item = &str> {
+pub(super) fn items(list: Option<&str>) -> impl Iterator<Item = &str> {
     list.into_iter().flat_map(|list| list.split(',')).map(str::trim)
 }
 
 fn is_one_of(item: &str, values: &[&str]) -> bool {
     values.iter().any(|value| value.eq_ignore_ascii_case(item))
-}
-
-/// The labels of an object, without those by which a tool could claim and prune a copy of it.
-pub(crate) fn untracked_labels(object: &Object) -> Value {
-    const DOMAINS: [&str; 5] = ["argoproj.io", "fluxcd.io", "applyset.kubernetes.io", "k14s.io", "serin.dev"];
-    let is_mark = |label: &str| {
-        let (domain, name) = label.split_once('/').unwrap_or(("", label));
-        // Argo CD 2 tracks by `app.kubernetes.io/instance`, or by a label that replaces it.
-        ["instance", "managed-by"].contains(&name) || DOMAINS.iter().any(|it| domain.ends_with(it))
-    };
-    let labels = object.at("/metadata/labels").and_then(Value::as_object).cloned().unwrap_or_default();
-    labels.into_iter().filter(|(name, _)| !is_mark(name)).collect()
-}
-
-/// The merge patch that protects an ownerless object with [`untracked_labels`]. Argo CD can track
-/// by a label with any name, and would then prune the object, or report its app as out of sync.
-pub(crate) fn prune_protection() -> Value {
-    json!({"metadata": {"annotations": {
-        "argocd.argoproj.io/sync-options": "Prune=false",
-        "argocd.argoproj.io/compare-options": "IgnoreExtraneous",
-    }}})
 }

@@ -23,6 +23,7 @@ use super::edits::{
 use super::files::{is_never_deployed, locked_chart};
 use super::identify::GuiltyCommits;
 use super::names::restores_removed_name;
+use super::overrides::restates_pods;
 use super::undo::undo_all;
 use super::words::{LiveChange, without_comments};
 use crate::api::Version;
@@ -133,7 +134,9 @@ impl GuiltyCommits {
         };
         let edits = without_companions(edits_in(&self.files), |edit| {
             let file = &edit.place.file;
-            (app.chart_tests.contains(file) || is_never_deployed(file)) && !is_shown(edit)
+            let has_no_effect =
+                app.chart_tests.contains(file) || is_never_deployed(file) || restates_pods(edit, &app.change);
+            has_no_effect && !is_shown(edit)
         });
         let shown = edits.iter().filter(|edit| is_shown(edit)).map(|edit| &edit.place).collect();
         let rules = EditRules { app, files: &self.files, edits: &edits, shown };

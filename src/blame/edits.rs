@@ -7,6 +7,7 @@ use std::sync::Arc;
 use serde_json::Value;
 use similar::{ChangeTag, TextDiff};
 
+use super::overrides::is_override_file;
 use crate::decision::edit::read_documents;
 use crate::ids::{CommitSha, TreePath};
 use crate::manifest::is_manifest;
@@ -172,7 +173,7 @@ fn parts(value: Option<&Value>) -> Option<BTreeMap<&str, &Value>> {
 
 /// `None`: the file is not YAML.
 pub(super) fn documents(file: &TreePath, text: Option<&[u8]>) -> Option<BTreeMap<DocumentName, Value>> {
-    if !is_manifest(file) || is_template(file) {
+    if !is_manifest(file) && !is_override_file(file) || is_template(file) {
         return None;
     }
     let mut documents = BTreeMap::new();

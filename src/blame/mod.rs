@@ -12,6 +12,7 @@
 //! | `identify` | the rules that find the guilty commits |
 //! | `attribute` | the rules that attribute an edit to a workload, and decide whether a person must review it |
 //! | `names` | whether a revert restores a name that is gone |
+//! | `overrides` | the values that Argo CD sets besides those in git |
 //! | `undo` | reverts a file that has later edits |
 //! | `later` | what later commits have done: reverts, returns and retries |
 
@@ -22,6 +23,7 @@ mod files;
 mod identify;
 mod later;
 mod names;
+mod overrides;
 #[cfg(test)]
 pub(crate) mod tests;
 mod undo;

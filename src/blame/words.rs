@@ -185,6 +185,12 @@ impl LiveChange {
             && words.gained.is_subset(&self.context.gained)
     }
 
+    /// Whether the changed values have all words that an `edit` adds in both versions.
+    pub(super) fn keeps_words_of(&self, edit: &CommitEdit) -> bool {
+        let added = WordChange::of_edit(edit, str::to_owned).gained;
+        added.is_subset(&self.context.lost) && added.is_subset(&self.context.gained)
+    }
+
     /// Whether a file is a ConfigMap entry of the pods, both before and after its `change`.
     pub(super) fn has_entry(&self, change: &FileChange) -> bool {
         let is_same =

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 
+use super::delivery::{self, DeliveryInput};
 use super::replaced;
 use super::tool_report::{DeployChange, ResolvedRevision, ToolReport};
 use crate::api::conditions::{ConditionType, Reason};
@@ -30,7 +31,7 @@ pub(crate) struct FollowInput<'a> {
     pub(crate) state: &'a RolloutState,
     /// The record in that state.
     pub(crate) before: DeployRecord,
-    /// The live version, or why it cannot be followed.
+    /// The live version, or why it cannot be followed. During a partial release, the recorded one.
     pub(crate) joined: Result<JoinedAgent, String>,
     /// The tip of the branch.
     pub(crate) tip: &'a CommitSha,
@@ -46,13 +47,15 @@ pub(crate) struct FollowInput<'a> {
     pub(crate) is_retried: bool,
     /// The recorded change of the tests, or one by the cause of the version, while git has it.
     pub(crate) tests: Option<ChangedTests>,
+    pub(crate) delivery: DeliveryInput,
+    pub(crate) now: Timestamp,
 }
 
 /// The manifest of an agent with the live template, and the digests of the live ConfigMaps.
 pub(crate) struct JoinedAgent {
-    manifest: Arc<Object>,
-    version: Version,
-    digest: Digest,
+    pub(super) manifest: Arc<Object>,
+    pub(super) version: Version,
+    pub(super) digest: Digest,
 }
 
 impl JoinedAgent {
@@ -129,7 +132,7 @@ pub(crate) fn assess(seen: &FollowInput<'_>, finding: HistoryFinding) -> DeployS
         Err(why) => {
             let mut record = seen.before.clone();
             record.changes.applied = seen.changes().applied;
-            return DeployState::Refused { why: why.clone(), record };
+            return DeployState::Refused { why: why.clone(), record: delivery::complete(seen, record) };
         }
     };
     let manifest = Arc::clone(&joined.manifest);
@@ -146,9 +149,11 @@ pub(crate) fn assess(seen: &FollowInput<'_>, finding: HistoryFinding) -> DeployS
     if is_stable {
         let is_promoted = version.commit.is_some() && !seen.before.unpromoted_commits().is_empty();
         let tests = record.tests.filter(|tests| tests.is_reverted && !is_promoted);
-        return DeployState::Stable { manifest, record: DeployRecord { tests, ..seen.record_as_stable(version) } };
+        let record = DeployRecord { tests, ..seen.record_as_stable(version) };
+        return DeployState::Stable { manifest, record: delivery::complete(seen, record) };
     }
     record.version = Some(version);
+    let record = delivery::complete(seen, record);
     if record.is_reverted() {
         DeployState::Reverted { manifest, record }
     } else {
@@ -160,7 +165,11 @@ fn with_finding(version: DeployedVersion, finding: HistoryFinding) -> DeployedVe
     match finding {
         HistoryFinding::NotSearched => version,
         HistoryFinding::NotFound => DeployedVersion { revert: RevertProgress::None, ..version },
-        HistoryFinding::Uncertain(commits) => DeployedVersion { commits, revert: RevertProgress::None, ..version },
+        HistoryFinding::Uncertain(commits) => {
+            // An undone commit looks like the cause until Serin has fetched the real ones.
+            let commit = if version.revert == RevertProgress::Committed { None } else { version.commit };
+            DeployedVersion { commit, commits, revert: RevertProgress::None, ..version }
+        }
         HistoryFinding::Revert(commit) => DeployedVersion { revert: RevertProgress::Deployed(commit), ..version },
         HistoryFinding::Cause(commits) => with_cause(version, commits, RevertProgress::None),
         HistoryFinding::UndoneCause { commits, .. } => with_cause(version, commits, RevertProgress::Committed),
@@ -285,9 +294,19 @@ impl FollowInput<'_> {
         if self.joined.is_err() && is_refused(live) {
             return None;
         }
-        let last = JoinedAgent::new(rejoin(self.manifest, live));
-        let is_recorded = self.before.digest() == Some(&last.digest);
-        is_recorded.then_some(DeployState::Settling { manifest: last.manifest, until })
+        Some(DeployState::Settling { manifest: self.recorded_agent()?.manifest, until })
+    }
+
+    /// The manifest with the recorded version, if the live agent still has that.
+    pub(crate) fn recorded_agent(&self) -> Option<JoinedAgent> {
+        let last = JoinedAgent::new(rejoin(self.manifest, self.live?));
+        (self.before.digest() == Some(&last.digest)).then_some(last)
+    }
+
+    /// Whether the version of a `record` is the last proven one, or the first one.
+    pub(super) fn is_stable(&self, record: &DeployRecord) -> bool {
+        let stable = self.state.last_proven();
+        stable.is_none_or(|stable| record.digest() == Some(&stable.digest(self.manifest.namespace())))
     }
 
     /// The last proven version, if the Deployment has another one.
@@ -336,6 +355,7 @@ impl FollowInput<'_> {
         DeployRecord {
             replaced,
             tests: self.tests.clone(),
+            delivery: self.before.delivery.clone(),
             version: Some(version),
             changes: self.changes(),
             stable: self.before.stable.clone(),

@@ -5,10 +5,12 @@
 //! | `identity` | which version the template is, whatever restarts it has had |
 //! | `tool_report` | which revision the deployment tool names for that version |
 //! | `assess` | whether the version is stable, on trial or reverted, and what to record |
+//! | `delivery` | how far the tool has come with each commit, and what stops it |
 //! | `replaced` | which earlier releases that version builds on |
 //! | `revert_scope` | how far its revert goes back, and whether the tests justify that |
 
 pub(crate) mod assess;
+pub(crate) mod delivery;
 pub(crate) mod identity;
 mod replaced;
 pub(crate) mod revert_scope;

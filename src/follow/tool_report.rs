@@ -8,6 +8,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::api::deploy_tool::{ToolActivity, ToolError};
 use crate::ids::CommitSha;
 use crate::rollout::state::followed::{DeployRecord, DeployedVersion, LastChanges};
 
@@ -30,6 +31,19 @@ pub(crate) struct ToolReport {
     pub(crate) overtaken: Option<Vec<CommitSha>>,
     /// Whether this is from an annotation on the Deployment, and not from Flux or Argo CD.
     pub(crate) is_annotation: bool,
+    /// The last commit to `revertPaths` that the release itself has begun to apply.
+    pub(crate) begun: Option<CommitSha>,
+    /// `None`: Serin has read no release.
+    pub(crate) activity: Option<ToolActivity>,
+    pub(crate) error: Option<ReportedError>,
+}
+
+/// An error of the release, or of its parent.
+pub(crate) struct ReportedError {
+    pub(crate) reporter: String,
+    pub(crate) error: ToolError,
+    /// The last commit to `revertPaths` that the reporter has begun to apply.
+    pub(crate) attempted: Option<CommitSha>,
 }
 
 /// How the live version relates to the recorded one.

@@ -72,6 +72,8 @@ const SETTINGS: &[(&str, &[Setting])] = &[
             "Tool that renders the manifests: none, kustomize or helm"),
         setting("sources[].revertPaths", Source, "run diff leave check preview commit", "--revert-path PATH...", "",
             "File or directory outside the source that a rollback may edit, relative to the repository root; can be repeated"),
+        setting("sources[].toolNamespaces", Shared, "run", "--tool-namespace NAME...", "",
+            "Namespace with the Argo CD or Flux objects of followed apps; can be repeated"),
         setting("sources[].defaultNamespace", Shared, "run diff leave check preview commit publish", "--default-namespace NAME", "default",
             "Namespace for manifests that do not set one"),
         setting("sources[].kinds", Shared, "run diff check preview", "--allow-kind KIND...", "*.omnia.altairalabs.ai,ConfigMap",
@@ -271,7 +273,7 @@ const SETTINGS: &[(&str, &[Setting])] = &[
         setting("quoteEvaluations", General, "run", "--quote-evaluations[=BOOL]", "false",
             "Quote the reasons for failed session evaluations in commits. The reasons can contain personal data"),
         setting("quoteAnswers", General, "run", "--quote-answers[=BOOL]", "true",
-            "Quote the answers of failed test conversations, shortened, on the status branch. Answers of lost \
+            "Quote the answers of failed test conversations on the status branch and the web page. Answers of lost \
              pairwise cases also appear in commits and pull requests"),
     ]),
     ("Observability", &[

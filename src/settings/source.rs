@@ -173,6 +173,7 @@ fn resolve_options(resolver: &mut Resolver<'_>, given: &GivenSettings, cluster: 
             adopt_kinds: resolver.list(given, "sources[].adoptKinds", parse_kind_rule),
             skip: resolver.list(given, "sources[].skip", parse_skip_rule),
             revert_paths: resolver.list(given, "sources[].revertPaths", parse_directory),
+            tool_namespaces: resolver.list(given, "sources[].toolNamespaces", parse_label),
             own_namespace: resolver.environment.pod_namespace.as_deref().unwrap_or(DEFAULT_OWN_NAMESPACE).to_owned(),
             decides: resolver.value(given, "sources[].decisions", parse_bool),
             on_edit: resolver.value(given, "sources[].onEdit", parse_on_edit),

@@ -1,10 +1,29 @@
 //! Which tool applies an object, and which commit that tool has applied.
+//!
+//! | File | Contents |
+//! |---|---|
+//! | `status` | the revisions that Flux or Argo CD has attempted and applied |
+//! | `activity`, `argo_cd`, `flux` | what the tool is doing now, and why it cannot deploy |
+//! | `hooks` | the pods that wait for the verdict, and the settings with which they do harm |
 
+mod activity;
+mod argo_cd;
+mod flux;
+mod hooks;
 mod status;
 
+use crate::api::names::AGENT_LABEL;
 use crate::object::{Kind, Object, ObjectKey};
 
+pub(crate) use activity::{ErrorScope, MissingPart, ProblemState, ToolActivity, ToolError, ToolPhase, VersionParts};
+pub(crate) use argo_cd::ParameterOverride;
+pub(crate) use hooks::{VerdictSetup, asks_for_verdict};
 pub(crate) use status::{ToolRevision, ToolStatus};
+
+pub(crate) const TRACKING_ID: &str = "argocd.argoproj.io/tracking-id";
+
+/// The label by which Argo CD tracks if its Helm chart has installed it.
+pub(crate) const ARGO_LABEL: &str = "argocd.argoproj.io/instance";
 
 /// Where Argo CD runs by default, and on OpenShift. Its marks name only other namespaces.
 const ARGO_NAMESPACES: [&str; 2] = ["argocd", "openshift-gitops"];
@@ -12,8 +31,8 @@ const ARGO_NAMESPACES: [&str; 2] = ["argocd", "openshift-gitops"];
 pub(crate) enum DeployTool {
     /// With its Kustomization or HelmRelease.
     Flux(ObjectKey),
-    /// With the keys that its Application may have.
-    ArgoCd(Vec<ObjectKey>),
+    /// With its Application, as `NAME` or `NAMESPACE_NAME`.
+    ArgoCd(String),
     Helm,
 }
 
@@ -25,19 +44,29 @@ impl DeployTool {
             let kind = Kind::from_api_version(&format!("{group}.toolkit.fluxcd.io/{version}"), kind);
             Some(Self::Flux(ObjectKey::new(kind, namespace?, name?)))
         };
-        let tracked = object.annotation("argocd.argoproj.io/tracking-id").and_then(|id| id.split(':').next());
-        let is_name = |name: &&str| name.chars().all(|it| it.is_ascii_alphanumeric() || "-._".contains(it));
-        let argo = tracked.or(object.label("argocd.argoproj.io/instance")).filter(is_name).map(|name| {
-            let (namespaces, name) = name
-                .split_once('_')
-                .map_or((ARGO_NAMESPACES.to_vec(), name), |(namespace, name)| (vec![namespace], name));
-            let key = |namespace| {
-                ObjectKey::new(Kind::from_api_version("argoproj.io/v1alpha1", "Application"), namespace, name)
-            };
-            Self::ArgoCd(namespaces.into_iter().map(key).collect())
-        });
+        let tracked = object.annotation(TRACKING_ID).and_then(|id| id.split(':').next());
+        let argo = tracked.or(object.label(ARGO_LABEL)).and_then(Self::argo_cd);
         let helm = object.annotation("meta.helm.sh/release-name").map(|_| Self::Helm);
         flux("helm", "v2", "HelmRelease").or_else(|| flux("kustomize", "v1", "Kustomization")).or(argo).or(helm)
+    }
+
+    fn argo_cd(name: &str) -> Option<Self> {
+        let is_name = name.chars().all(|letter| letter.is_ascii_alphanumeric() || "-._".contains(letter));
+        (is_name && !name.is_empty()).then(|| Self::ArgoCd(name.to_owned()))
+    }
+
+    /// Like [`Self::of`], but also counts Argo CD 2's default label, which any object can have.
+    fn presumed(object: &Object) -> Option<Self> {
+        Self::of(object).or_else(|| Self::argo_cd(object.label(AGENT_LABEL)?))
+    }
+
+    pub(crate) fn may_be_argo_cd(object: &Object) -> bool {
+        matches!(Self::presumed(object), Some(Self::ArgoCd(_)))
+    }
+
+    /// The keys that the release of an `object` may have, if Argo CD may also run in `namespaces`.
+    pub(crate) fn release_keys(object: &Object, namespaces: &[String]) -> Vec<ObjectKey> {
+        Self::presumed(object).map(|tool| tool.keys_in(namespaces)).unwrap_or_default()
     }
 
     pub(crate) fn name(&self) -> &'static str {
@@ -50,10 +79,23 @@ impl DeployTool {
 
     /// The objects that may say what it has applied.
     pub(crate) fn into_keys(self) -> Vec<ObjectKey> {
-        match self {
-            Self::Flux(key) => vec![key],
-            Self::ArgoCd(keys) => keys,
-            Self::Helm => Vec::new(),
-        }
+        self.keys_in(&[])
     }
+
+    fn keys_in(self, namespaces: &[String]) -> Vec<ObjectKey> {
+        let application = match self {
+            Self::Flux(key) => return vec![key],
+            Self::Helm => return Vec::new(),
+            Self::ArgoCd(application) => application,
+        };
+        if let Some((namespace, name)) = application.split_once('_') {
+            return vec![ObjectKey::new(application_kind(), namespace, name)];
+        }
+        let namespaces = namespaces.iter().map(String::as_str).chain(ARGO_NAMESPACES);
+        namespaces.map(|namespace| ObjectKey::new(application_kind(), namespace, &application)).collect()
+    }
+}
+
+pub(crate) fn application_kind() -> Kind {
+    Kind::from_api_version("argoproj.io/v1alpha1", "Application")
 }

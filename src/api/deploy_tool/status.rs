@@ -8,15 +8,15 @@ use serde_json::Value;
 use crate::ids::CommitSha;
 use crate::object::{Kind, Object, ObjectKey};
 
-/// Flux and Argo CD set these before they apply a revision. A manual sync of Argo CD can name a
-/// branch, and then only its result has the commit.
-const ATTEMPTED: [&str; 5] = [
+/// Flux and Argo CD set these before they apply a revision.
+const REQUESTED: [&str; 3] = [
     "/status/lastAttemptedRevision",
     "/status/operationState/operation/sync/revision",
     "/status/operationState/operation/sync/revisions",
-    "/status/operationState/syncResult/revision",
-    "/status/operationState/syncResult/revisions",
 ];
+
+/// A manual sync of Argo CD can name a branch, and then only its result has the commit.
+const SYNCED: [&str; 2] = ["/status/operationState/syncResult/revision", "/status/operationState/syncResult/revisions"];
 
 /// Argo CD's are the compared revisions, so they count only while it is in sync.
 const APPLIED: [&str; 3] = ["/status/lastAppliedRevision", "/status/sync/revision", "/status/sync/revisions"];
@@ -71,7 +71,11 @@ pub(crate) struct ToolStatus<'a>(pub(crate) &'a Object);
 impl ToolStatus<'_> {
     /// The revisions that it has begun to apply.
     pub(crate) fn attempted(self) -> Vec<ToolRevision> {
-        let attempted = self.revisions(&ATTEMPTED);
+        let attempted = match self.is_refreshed() {
+            true if self.has_earlier_result() => self.revisions(&APPLIED),
+            true => self.revisions(&SYNCED),
+            false => self.revisions(&[&REQUESTED[..], &SYNCED].concat()),
+        };
         if attempted.is_empty() { self.applied() } else { attempted }
     }
 
@@ -80,7 +84,7 @@ impl ToolStatus<'_> {
         if !self.is_in_sync() {
             return Vec::new();
         }
-        self.revisions(if self.is_helm_release() { &ATTEMPTED } else { &APPLIED })
+        self.revisions(if self.is_helm_release() { &REQUESTED } else { &APPLIED })
     }
 
     pub(crate) fn is_in_sync(self) -> bool {
@@ -164,11 +168,11 @@ impl ToolStatus<'_> {
         records.into_iter().find_map(|(record, _, origin)| Some(record[origin].as_str()?.to_owned()))
     }
 
-    fn list(&self, pointer: &str) -> &[Value] {
+    pub(super) fn list(&self, pointer: &str) -> &[Value] {
         self.0.at(pointer).and_then(Value::as_array).map_or(&[], Vec::as_slice)
     }
 
-    fn is_helm_release(self) -> bool {
+    pub(super) fn is_helm_release(self) -> bool {
         self.0.kind().kind == "HelmRelease"
     }
 }

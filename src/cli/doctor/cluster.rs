@@ -124,6 +124,8 @@ async fn examine(
     }
     let unused = routers::check(server, &agents, checks).await?;
     checks.extend(super::gateways::check(server, &agents).await);
+    let tool_namespaces = settings.sources.iter().flat_map(|source| source.options.rules.tool_namespaces.clone());
+    checks.extend(super::tools::check(server, &agents, &Vec::from_iter(tool_namespaces)).await);
     let follows_any = agents.iter().any(|agent| followed_deployment(agent).is_some());
     for (tenant, mut needed) in rights::needed_rights(settings, server.default_namespace(), &added, &unused) {
         if !follows_any {

@@ -1,6 +1,7 @@
 //! Whether Serin can hold the test conversations of the agents in the cluster. The check itself
 //! holds no conversation.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures::future::OptionFuture;
@@ -9,6 +10,7 @@ use futures::{StreamExt as _, stream};
 use super::report::DoctorCheck;
 use crate::api::analysis::conversation::{ConversationQuery, Pricing};
 use crate::api::analysis::placeholders::BuiltInArguments;
+use crate::api::workload::service_hosts;
 use crate::chain::Chain;
 use crate::cluster::ClusterReader;
 use crate::measure::conversation::Responder;
@@ -112,10 +114,12 @@ async fn examine(
     let pricing = async { Pricing::read(&*get(Pricing::provider_of(live)?).await?) }.await;
     let request = ConversationRequest {
         suspect: None,
+        service_hosts: service_hosts(live),
         prices: [pricing.clone(), pricing],
         protocol: query.protocol_of(live)?,
         config_map: get_any(query.config_map(&agent.namespace)).await?,
         judge: get_any(query.judge_provider(&agent.namespace)).await?,
+        waived_cases: BTreeSet::new(),
         draws: None,
         verdict: None,
         overdue_before: None,

@@ -15,6 +15,7 @@ mod routers;
 mod sessions;
 #[cfg(test)]
 mod tests;
+mod tools;
 
 use clap::ValueEnum;
 use futures::future::join_all;

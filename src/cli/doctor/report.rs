@@ -24,7 +24,7 @@ pub(super) enum CheckResult {
 pub(super) struct DoctorCheck {
     /// What is checked: `cluster`, `clock`, `crds`, `gateway`, `permissions`, `namespaces`,
     /// `sessions`, `conversations`, `credentials`, `git read`, `git push`, `git host`, `clusters`,
-    /// `manifests`, `webhook`, `notification` or `images`.
+    /// `manifests`, `webhook`, `notification`, `images` or `tool settings`.
     pub(super) check: &'static str,
     pub(super) result: CheckResult,
     pub(super) message: String,

@@ -18,8 +18,8 @@ use crate::rollout::state::followed::DeployRecord;
 pub(super) const MAX_COMMITS: usize = 20;
 
 /// A commit to `revertPaths` that can be reverted.
-struct RecentChange {
-    commit: CommitSha,
+pub(super) struct RecentChange {
+    pub(super) commit: CommitSha,
     parent: CommitSha,
 }
 
@@ -97,7 +97,7 @@ impl<'a> RevertPaths<'a> {
     }
 
     /// Newest first.
-    async fn recent_changes(&self, since: Option<&CommitSha>) -> Result<Vec<RecentChange>, RepositoryError> {
+    pub(super) async fn recent_changes(&self, since: Option<&CommitSha>) -> Result<Vec<RecentChange>, RepositoryError> {
         let mut changes: Vec<RecentChange> = Vec::new();
         while changes.len() < MAX_COMMITS {
             let tip = changes.last().map_or(self.tip, |change| &change.parent);

@@ -3,13 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::api::deploy_tool::DeployTool;
+use crate::api::deploy_tool::{DeployTool, ToolStatus, asks_for_verdict};
 use crate::api::references::read_by_pods;
 use crate::api::version::content::{ContentItem, VersionContent};
 use crate::api::workload::{
-    AUTOSCALER_KINDS, SCALED_NAME, as_agent, followed_deployment, scaled_deployment, service_name,
+    AUTOSCALER_KINDS, SCALED_NAME, as_agent, deployment_keys, followed_deployment, scaled_deployment, service_name,
 };
 use crate::cluster::{ClusterError, ClusterReader};
+use crate::ids::AgentKey;
 use crate::manifest::rules::Rules;
 use crate::manifest::workload::followed::{
     PUBLISHES_UNREADY, is_read_live, join, renamed_service, serves_pods_of, used_by_pods,
@@ -38,8 +39,15 @@ pub(crate) async fn joined(
 ) -> Result<Result<Object, String>, ClusterError> {
     let others = of_others(cluster);
     let namespace = manifest.namespace();
-    let Some(deployment) = deployment else {
-        let pods = if live.is_some() { ", and its pods keep running" } else { "" };
+    let Some(deployment) = deployment.filter(|deployment| !deployment.is_terminating()) else {
+        let has_stable = has_stable(cluster, manifest).await?;
+        if live.is_some() && !has_stable {
+            return Ok(Err(format!(
+                "followed Deployment {} not found, and the app has no pods; deploy it again, or remove the agent",
+                manifest.agent_key()
+            )));
+        }
+        let pods = if has_stable { ", and its pods keep running" } else { "" };
         return Ok(Err(format!(
             "followed Deployment {} not found{pods}; deploy it, and patch a chart that omits it at 0 replicas",
             manifest.agent_key()
@@ -68,6 +76,11 @@ pub(crate) async fn joined(
     Ok(joined.map(|agent| with_service(agent, known)))
 }
 
+async fn has_stable(cluster: &dyn ClusterReader, agent: &Object) -> Result<bool, ClusterError> {
+    let [stable, _] = deployment_keys(agent);
+    Ok(cluster.get(&stable).await?.is_some_and(|stable| !stable.is_terminating()))
+}
+
 /// Only advice depends on a claim, so an error counts as none.
 async fn claim(cluster: &dyn ClusterReader, key: &ObjectKey) -> Option<Arc<Object>> {
     if key.kind.kind == "PersistentVolumeClaim" { cluster.get(key).await.ok()? } else { None }
@@ -85,6 +98,10 @@ pub(crate) async fn tool_objects(
         service: foreign(cluster, &ObjectKey::new(Kind::SERVICE, &key.namespace, name)).await?,
         ..ToolObjects::default()
     };
+    // Argo CD deletes both Deployments at once, and their watches can report that in any order.
+    if objects.deployment.as_deref().is_some_and(DeployTool::may_be_argo_cd) && !has_stable(cluster, agent).await? {
+        objects.deployment = cluster.get_unfiltered(&key).await?;
+    }
     // A ScaledObject is last, and so is named instead of the autoscaler that KEDA makes for it.
     for kind in AUTOSCALER_KINDS {
         let found = list_if_readable(cluster, &kind, &key.namespace, (SCALED_NAME, &key.name)).await?;
@@ -130,17 +147,29 @@ async fn lost_references(cluster: &dyn ClusterReader, agent: &Object, deployment
 }
 
 /// The Kustomization, HelmRelease or Application that applies an `object`. `None`: there is none,
-/// or it is unreadable or in another cluster.
-pub(crate) async fn applier_of(cluster: &dyn ClusterReader, object: &Object) -> Option<Arc<Object>> {
-    for key in DeployTool::of(object)?.into_keys() {
+/// or it is unreadable or in another cluster. See [`Rules::tool_namespaces`] for `namespaces`.
+pub(crate) async fn applier_of(
+    cluster: &dyn ClusterReader,
+    object: &Object,
+    namespaces: &[String],
+) -> Option<Arc<Object>> {
+    for key in DeployTool::release_keys(object, namespaces) {
         // Flux's first Kustomization applies itself.
         if !object.is_named_by(&key)
             && let Ok(Some(found)) = cluster.get(&key).await
+            && (DeployTool::of(object).is_some() || ToolStatus(&found).manages(&object.key()))
         {
             return Some(found);
         }
     }
     None
+}
+
+/// The pods that wait for the verdict on an `agent`, or have done so. This costs a request.
+pub(crate) async fn verdict_pods(cluster: &dyn ClusterReader, agent: &AgentKey) -> Vec<Arc<Object>> {
+    let mut pods = of_others(cluster).list(&Kind::POD, Some(&agent.namespace)).await.unwrap_or_default();
+    pods.retain(|pod| asks_for_verdict(pod, &agent.name));
+    pods
 }
 
 /// Identifies what a `deployment` and its ConfigMaps have now. `None`: Deployment not found.

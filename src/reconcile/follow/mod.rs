@@ -8,10 +8,12 @@
 //! | `live` | reads the Deployment, its ConfigMaps and the objects of the tool |
 //! | `history` | reads the commits to `revertPaths` |
 //! | `tool` | resolves the revisions of Flux and Argo CD to those commits |
+//! | `delivery` | reads the new commits, and the hooks that wait for the verdict |
 //! | `tests_in_git` | finds a commit that has also changed the tests |
 //! | `memory` | keeps what the next pass need not read again, and times the settling |
-//! | `orphan` | deletes a stable Deployment without an agent. This is the only write |
+//! | `orphan` | deletes the Deployments without an agent. This is the only write |
 
+mod delivery;
 pub(crate) mod history;
 pub(crate) mod live;
 pub(super) mod memory;
@@ -27,8 +29,9 @@ use super::sources::{LoadedCommit, Source};
 use super::{Controller, NextTasks, PassError, Task, all_of};
 use crate::api::version::Version;
 use crate::api::workload::{deployment_keys, followed_deployment, revert_paths};
-use crate::blame::LiveChange;
+use crate::blame::{GuiltyCommits, LiveChange};
 use crate::follow::assess::{DeployState, FollowInput, HistoryFinding, HistorySearch, JoinedAgent, SearchBase, assess};
+use crate::follow::delivery::DeliveryInput;
 use crate::follow::identity;
 use crate::follow::tool_report::ToolReport;
 use crate::git::RepositoryError;
@@ -39,12 +42,16 @@ use crate::rollout::Deployment;
 use crate::rollout::input::deployed::DeployUpdate;
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::writes::adoption::is_earlier_stable;
+use delivery::DeliveryReader;
 use history::RevertPaths;
 use tests_in_git::TestsInGit;
 use tool::ToolReader;
 
 /// How often Serin asks Flux or Argo CD whether it has applied the last commit to `revertPaths`.
 const TOOL_POLL: SignedDuration = SignedDuration::from_secs(10);
+
+/// The first poll during a partial release. Most end within seconds.
+const FIRST_POLL: SignedDuration = SignedDuration::from_secs(1);
 
 /// The result of [`Controller::follow`].
 pub(super) struct Followed {
@@ -54,6 +61,12 @@ pub(super) struct Followed {
     pub(super) refusal: Option<String>,
     pub(super) update: DeployUpdate,
     pub(super) next: NextTasks,
+}
+
+struct FoundCause {
+    finding: HistoryFinding,
+    /// Names the parameter overrides in which the version differs from stable.
+    overrides: Option<String>,
 }
 
 impl Controller {
@@ -96,6 +109,8 @@ impl Controller {
             settles_at: None,
             is_retried: false,
             tests: None,
+            delivery: DeliveryInput::default(),
+            now: self.clock.now(),
         };
         let tests = TestsInGit { repository: &*source.repository, loaded, agent: &manifest };
         if let Some(changed) = &seen.before.tests
@@ -103,12 +118,7 @@ impl Controller {
         {
             seen.tests = Some(changed.clone());
         }
-        if seen.needs_tool_report()
-            && let Some(deployment) = &deployment
-        {
-            let tool = ToolReader { cluster: &*self.cluster, paths: &paths, known: &seen.before.changes };
-            seen.tool = tool.report(deployment).await?;
-        }
+        let release = self.read_tool(&mut seen, source, &paths, deployment.as_deref()).await?;
         for commit in seen.doubted_commits() {
             if paths.is_in(Some(seen.tip), &commit).await == Ok(false) {
                 seen.off_branch.push(commit);
@@ -120,7 +130,7 @@ impl Controller {
         {
             seen.is_retried = paths.has_retry(&agent, rejected_at).await?;
         }
-        let finding = match self.search_history(&seen, &paths).await {
+        let finding = match self.search_history(&mut seen, &paths, release.as_deref()).await {
             // This must not hold the rollout. A revert reports it.
             Err(PassError::Repository(RepositoryError::TooLarge { .. })) => HistoryFinding::NotFound,
             finding => finding?,
@@ -134,6 +144,29 @@ impl Controller {
         // 2. Decide.
         let deploy_state = assess(&seen, finding);
         Ok(self.go_on_with(deploy_state, &seen, source))
+    }
+
+    /// Adds what the tool of a `deployment` reports. Returns its release, if the pass needs that.
+    async fn read_tool(
+        &self,
+        seen: &mut FollowInput<'_>,
+        source: &Source,
+        paths: &RevertPaths<'_>,
+        deployment: Option<&Object>,
+    ) -> Result<Option<Arc<Object>>, PassError> {
+        let cluster = &*self.cluster;
+        let namespaces = &source.options.rules.tool_namespaces;
+        let mut release = None;
+        if seen.needs_tool_report()
+            && let Some(deployment) = deployment
+        {
+            release = live::applier_of(cluster, deployment, namespaces).await;
+            let tool = ToolReader { cluster, paths, known: &seen.before.changes, namespaces };
+            seen.tool = tool.report(deployment, release.as_deref()).await?;
+        }
+        let branch = source.options.branch.as_ref();
+        DeliveryReader { cluster, paths, branch, deployment, release: release.as_deref() }.read(seen).await?;
+        Ok(release)
     }
 
     /// See [`FollowInput::settles_at`]. An urgent change waits only for the fetch of its commit.
@@ -165,8 +198,11 @@ impl Controller {
         let mut next = NextTasks::default();
         // No watch shows the objects of Flux and Argo CD. A read that has worked before is retried.
         let has_failed = seen.tool.unconfirmed.is_some() && seen.before.changes.applied.is_some();
-        if !seen.tool.revisions.is_empty() || has_failed && !seen.tool.is_annotation {
-            next.later.push(self.later(again.clone(), TOOL_POLL));
+        let is_held = seen.delivery.partial.is_some() || seen.before.delivery.correction.is_some();
+        if seen.tool.activity.is_some() || is_held || has_failed && !seen.tool.is_annotation {
+            let waited = seen.delivery.partial.as_ref().map(|partial| seen.now.duration_since(partial.since));
+            next.later
+                .push(self.later(again.clone(), waited.map_or(TOOL_POLL, |time| time.clamp(FIRST_POLL, TOOL_POLL))));
         }
         match deploy_state {
             DeployState::Settling { manifest, until } => {
@@ -196,8 +232,9 @@ impl Controller {
 
     async fn search_history(
         &self,
-        seen: &FollowInput<'_>,
+        seen: &mut FollowInput<'_>,
         paths: &RevertPaths<'_>,
+        release: Option<&Object>,
     ) -> Result<HistoryFinding, PassError> {
         Ok(match seen.history_search() {
             HistorySearch::Nothing => HistoryFinding::NotSearched,
@@ -205,7 +242,11 @@ impl Controller {
                 Some(commit) => HistoryFinding::Revert(commit.clone()),
                 None => HistoryFinding::NotFound,
             },
-            HistorySearch::Cause { bases, live } => self.search_cause(&bases, live, paths).await?,
+            HistorySearch::Cause { bases, live } => {
+                let found = self.search_cause(&bases, live, paths, release).await?;
+                seen.delivery.overrides = found.overrides;
+                found.finding
+            }
         })
     }
 
@@ -215,14 +256,19 @@ impl Controller {
         bases: &[SearchBase],
         live: &Version,
         paths: &RevertPaths<'_>,
-    ) -> Result<HistoryFinding, PassError> {
+        release: Option<&Object>,
+    ) -> Result<FoundCause, PassError> {
+        let mut overrides = None;
         let mut cause = None;
         let mut suspects = None;
         let mut undone = Vec::new();
         for SearchBase { version, record } in bases {
             let change = self.live_change(version, live).await?;
             let history = paths.history(record).await?;
+            overrides = release.and_then(|release| history.overrides_behind(&change, release));
             match paths.blame(&history, record, &change).await? {
+                // Only its own values can link a commit to such a version.
+                Ok(GuiltyCommits { is_inferred: true, .. }) | Err(_) if overrides.is_some() => {}
                 Ok(guilty) => {
                     if history.is_undone(&guilty) {
                         undone.extend_from_slice(&guilty.commits);
@@ -236,10 +282,12 @@ impl Controller {
             let appeared_at = record.version.as_ref().and_then(|version| version.appeared_at.as_ref());
             undone.extend(appeared_at.and_then(|appeared| history.undone_part(&change, appeared)));
         }
-        if undone.is_empty() {
-            return Ok(cause.map_or(HistoryFinding::Uncertain(suspects.unwrap_or_default()), HistoryFinding::Cause));
-        }
-        Ok(HistoryFinding::UndoneCause { commits: cause.unwrap_or_else(|| undone[..1].to_vec()), undone })
+        let finding = if undone.is_empty() {
+            cause.map_or(HistoryFinding::Uncertain(suspects.unwrap_or_default()), HistoryFinding::Cause)
+        } else {
+            HistoryFinding::UndoneCause { commits: cause.unwrap_or_else(|| undone[..1].to_vec()), undone }
+        };
+        Ok(FoundCause { finding, overrides })
     }
 
     /// What differs between two versions. A version has only digests of its ConfigMaps, so their

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use jiff::{SignedDuration, Timestamp};
 
 use super::live;
-use crate::api::names::WORKLOAD_LABEL;
+use crate::api::names::{WORKLOAD_LABEL, candidate_deployment};
 use crate::api::workload::STABLE_SUFFIX;
 use crate::ids::AgentKey;
 use crate::manifest::workload::followed::serves_pods_of;
@@ -14,6 +14,7 @@ use crate::object::{CONTROLLER_ANNOTATION, Kind, Object, ObjectKey};
 use crate::reconcile::leader::Leading;
 use crate::reconcile::{Controller, PassError, Task};
 use crate::rollout::Deployment;
+use crate::rollout::writes::adoption::is_left_canary;
 use crate::telemetry::event;
 
 /// The deletion of a Service with another name wakes no task.
@@ -25,13 +26,17 @@ pub(crate) fn agent_of_stable(key: &ObjectKey) -> Option<AgentKey> {
 }
 
 impl Controller {
-    /// Deletes the stable Deployment of an `agent` that neither git nor the cluster has. Returns
-    /// the next try if it is still needed.
+    /// Deletes the Deployments of an `agent` that neither git nor the cluster has. Returns
+    /// the next try if stable is still needed.
     pub(crate) async fn delete_orphan(
         &self,
         leading: &Leading,
         agent: &AgentKey,
     ) -> Result<Option<(Task, Timestamp)>, PassError> {
+        let canary = ObjectKey::new(Kind::DEPLOYMENT, &agent.namespace, candidate_deployment(&agent.name));
+        if let Some(live) = self.get(&canary).await?.filter(|live| is_left_canary(agent, live)) {
+            self.cluster.as_leader(leading)?.delete(&canary, &Deployment::read(&live).uid).await?;
+        }
         let key = ObjectKey::new(Kind::DEPLOYMENT, &agent.namespace, format!("{}{STABLE_SUFFIX}", agent.name));
         let is_of_agent = |live: &Arc<Object>| {
             live.label(WORKLOAD_LABEL) == Some(&agent.name)

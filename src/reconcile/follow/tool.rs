@@ -7,15 +7,17 @@
 use std::collections::BTreeSet;
 
 use super::history::{MAX_COMMITS, RevertPaths};
-use super::live::applier_of;
-use crate::api::deploy_tool::{DeployTool, ToolRevision, ToolStatus};
+use super::live::{applier_of, config_maps_of};
+use crate::api::deploy_tool::{DeployTool, ErrorScope, ToolRevision, ToolStatus, VersionParts};
 use crate::api::names::REVISION_ANNOTATION;
+use crate::api::other_tools::HookTime;
 use crate::blame::CommitEdit;
 use crate::cluster::ClusterReader;
-use crate::follow::tool_report::ToolReport;
+use crate::follow::tool_report::{ReportedError, ToolReport};
 use crate::git::{LastChange, RepositoryError};
 use crate::ids::CommitSha;
 use crate::object::Object;
+use crate::reconcile::all_of;
 use crate::rollout::state::followed::LastChanges;
 use crate::text::some_of;
 
@@ -43,20 +45,31 @@ pub(super) struct ToolReader<'a> {
     pub(super) paths: &'a RevertPaths<'a>,
     /// What earlier reports have shown.
     pub(super) known: &'a LastChanges,
+    /// See `Rules::tool_namespaces`.
+    pub(super) namespaces: &'a [String],
 }
 
 impl ToolReader<'_> {
-    pub(super) async fn report(&self, deployment: &Object) -> Result<ToolReport, RepositoryError> {
+    pub(super) async fn report(
+        &self,
+        deployment: &Object,
+        release: Option<&Object>,
+    ) -> Result<ToolReport, RepositoryError> {
+        let of_tool = match release {
+            Some(release) => self.of_release(ToolStatus(release), &self.parts_of(deployment).await).await?,
+            None => ToolReport { unconfirmed: unreadable(deployment), ..ToolReport::default() },
+        };
         let annotated = deployment.annotation(REVISION_ANNOTATION).map(ToolRevision::new);
-        if let Some(revision) = annotated.filter(|revision| revision.commit().is_some()) {
-            return self.of_pipeline(revision).await;
-        }
-        if let Some(release) = applier_of(self.cluster, deployment).await {
-            return self.of_release(ToolStatus(&release)).await;
-        }
-        let key = DeployTool::of(deployment).and_then(|tool| tool.into_keys().pop());
-        let unconfirmed = key.map(|key| format!("Serin cannot read {} {:?}", key.kind.kind, key.name));
-        Ok(ToolReport { unconfirmed, ..ToolReport::default() })
+        let Some(revision) = annotated.filter(|revision| revision.commit().is_some()) else { return Ok(of_tool) };
+        let ToolReport { begun, activity, error, .. } = of_tool;
+        Ok(ToolReport { begun, activity, error, ..self.of_pipeline(revision).await? })
+    }
+
+    async fn parts_of(&self, deployment: &Object) -> VersionParts {
+        let config_maps = config_maps_of(deployment);
+        let live = all_of(self.cluster, &config_maps).await.unwrap_or_default();
+        let has_hook = live.iter().any(|live| HookTime::of(|name| live.annotation(name)) == Some(HookTime::Release));
+        VersionParts { deployment: deployment.key(), config_maps, has_hook }
     }
 
     async fn of_pipeline(&self, revision: ToolRevision) -> Result<ToolReport, RepositoryError> {
@@ -73,13 +86,14 @@ impl ToolReader<'_> {
         })
     }
 
-    async fn of_release(&self, release: ToolStatus<'_>) -> Result<ToolReport, RepositoryError> {
+    async fn of_release(&self, release: ToolStatus<'_>, parts: &VersionParts) -> Result<ToolReport, RepositoryError> {
         let own = self.progress(release).await?;
         let mut revisions = release.attempted();
         let mut parent = ToolProgress::default();
-        if let Some(object) = applier_of(self.cluster, release.0).await {
-            parent = self.progress(ToolStatus(&object)).await?;
-            revisions.extend(ToolStatus(&object).attempted());
+        let live_parent = applier_of(self.cluster, release.0, self.namespaces).await;
+        if let Some(object) = &live_parent {
+            parent = self.progress(ToolStatus(object)).await?;
+            revisions.extend(ToolStatus(object).attempted());
         }
         let mut report = ToolReport {
             attempted: own.attempted.commit.clone(),
@@ -127,7 +141,45 @@ impl ToolReader<'_> {
         } else if !has_read_values {
             report.unconfirmed = Some(format!("{name} has not upgraded since its `valuesFrom` changed"));
         }
-        Ok(report)
+
+        // 4. Say what the tool is doing.
+        let activity = release.activity(parts);
+        let has_inputs = route == ChangeRoute::Manifest || route != ChangeRoute::Source && has_read_values;
+        let begun = if has_inputs && !activity.has_newer_release {
+            change
+        } else {
+            self.last_change(own.attempted.commit.as_ref()).await?
+        };
+        report.begun = begun.map(|change| change.commit);
+        if let Some(object) = &live_parent {
+            report.error = self.error_of_parent(release, &own, ToolStatus(object), parts).await?;
+        }
+        let own_error = activity.error.clone();
+        let own_error = own_error.map(|error| ReportedError { reporter: name, error, attempted: report.begun.clone() });
+        Ok(ToolReport { error: report.error.or(own_error), activity: Some(activity), ..report })
+    }
+
+    /// The error that keeps a `parent` from passing the last change on to the `release`.
+    async fn error_of_parent(
+        &self,
+        release: ToolStatus<'_>,
+        own: &ToolProgress,
+        parent: ToolStatus<'_>,
+        parts: &VersionParts,
+    ) -> Result<Option<ReportedError>, RepositoryError> {
+        let Some(error) = parent.activity(parts).error.filter(|error| error.scope != ErrorScope::Check) else {
+            return Ok(None);
+        };
+        let Some(change) = self.last_change(Some(self.paths.tip)).await? else { return Ok(None) };
+        let progress = self.progress(parent).await?;
+        let fetches_branch = own.attempted.commit.is_some();
+        if self.paths.is_in(progress.applied.commit.as_ref(), &change.commit).await?
+            || fetches_branch && !self.needs_parent(release, &progress, &change).await?
+        {
+            return Ok(None);
+        }
+        let attempted = self.last_change(progress.attempted.commit.as_ref()).await?.map(|change| change.commit);
+        Ok(Some(ReportedError { reporter: parent.0.key().to_string(), error, attempted }))
     }
 
     /// See [`LastChanges::overtaken`]. Searches from a `change` back to the last applied one.
@@ -271,6 +323,14 @@ fn sets_chart_version(edit: &CommitEdit, release: ToolStatus<'_>) -> bool {
         ["version", "spec.version", "spec.ref.tag", "spec.ref.semver"].contains(&&*edit.place.keys.join("."));
     let is_reported = |version| release.attempted().iter().any(|revision| revision.is_version(version));
     is_version_key && edit.new.as_str().is_some_and(is_reported)
+}
+
+fn unreadable(deployment: &Object) -> Option<String> {
+    let key = DeployTool::of(deployment)?.into_keys().pop()?;
+    Some(format!(
+        "Serin cannot read {} {:?}; add its namespace to the setting `toolNamespaces`",
+        key.kind.kind, key.name
+    ))
 }
 
 fn not_on_branch(reporter: &str, revisions: &BTreeSet<String>) -> String {

@@ -103,6 +103,10 @@
 - apiGroups: [elbv2.k8s.aws]
   resources: [targetgroupbindings]
   verbs: [list, watch]
+{{ include "serin.rules.tools" . }}
+{{- end }}
+
+{{- define "serin.rules.tools" -}}
 # The commit that Flux or Argo CD has applied.
 - apiGroups: [kustomize.toolkit.fluxcd.io]
   resources: [kustomizations]
@@ -189,6 +193,11 @@
 {{- if ne (dig "mesh" "detect" .Values.settings) "never" }}{{ $_ := set $features "routes" $watched }}{{ end }}
 {{- if dig "gateway" true .Values.rbac }}{{ $_ := set $features "gateway" $watched }}{{ end }}
 {{- if include "serin.hasFollowRole" . }}{{ $_ := set $features "follow" $watched }}{{ end }}
+{{- $tools := list }}
+{{- range .Values.settings.sources }}
+{{- $tools = concat $tools (.toolNamespaces | default (dig "toolNamespaces" list ($.Values.settings.defaults | default dict)) | default list) }}
+{{- end }}
+{{- if not (has "" $watched) }}{{ $_ := set $features "tools" (uniq $tools) }}{{ end }}
 {{- if .Values.rbac.neighbours }}{{ $_ := set $features "neighbours" $watched }}{{ end }}
 {{- if eq (toString .Values.settings.portForward) "true" }}{{ $_ := set $features "port-forward" $watched }}{{ end }}
 {{- if .Values.rbac.rules }}{{ $_ := set $features "more" $watched }}{{ end }}

@@ -1,0 +1,55 @@
+//! What has become of each recent commit to `revertPaths`.
+
+use crate::follow::assess::FollowInput;
+use crate::rollout::state::delivery::{ChangeState, TrackedChange};
+use crate::rollout::state::followed::DeployRecord;
+
+/// The log for the new `record`.
+pub(super) fn updated(seen: &FollowInput<'_>, record: &DeployRecord) -> Vec<TrackedChange> {
+    let mut log = seen.delivery.log.clone();
+    // The record of a refused Deployment still has the previous version.
+    if seen.joined.is_ok() {
+        if let Some(end) = end_of_previous_version(seen, record) {
+            for change in log.iter_mut().filter(|change| change.state == ChangeState::Deployed) {
+                change.state = end.clone();
+            }
+        }
+        mark_deployed(&mut log, record);
+    }
+    // An upgrade adds nothing to the state of an agent at rest.
+    if log == record.change_log() { record.delivery.log.clone() } else { log }
+}
+
+/// `None`: the Deployment still has that version.
+fn end_of_previous_version(seen: &FollowInput<'_>, record: &DeployRecord) -> Option<ChangeState> {
+    let previous = seen.before.digest().filter(|_| seen.is_new())?;
+    Some(if seen.is_stable(&seen.before) {
+        ChangeState::Released
+    } else if seen.state.rejection(previous).is_some() || seen.before.is_reverted() || seen.is_stable(record) {
+        ChangeState::RolledBack { version: previous.clone() }
+    } else {
+        ChangeState::Replaced
+    })
+}
+
+/// The tool can skip a commit, and deploy it as a part of a later one. A return to stable says
+/// nothing about the commits before the revert, because the tool may have rolled back by itself.
+fn mark_deployed(log: &mut [TrackedChange], record: &DeployRecord) {
+    let mut later = Vec::new();
+    let mut is_included = false;
+    for change in log.iter_mut().skip_while(|change| !record.is_deployed(&change.commit)) {
+        is_included |= [record.commit(), record.changes.applied.as_ref()].contains(&Some(&change.commit));
+        let has_arrived = is_included && change.is_undeployed() && !record.changes.overtaken.contains(&change.commit);
+        let is_overwritten = matches!(&change.state, ChangeState::Overwritten { by } if later.contains(by));
+        // Plain Helm does not confirm the commit with which an app joins.
+        let is_of_stable = record.stable.origin.as_ref() == Some(&change.commit) && !record.is_deployed(&change.commit);
+        if has_arrived && is_of_stable {
+            change.state = ChangeState::Released;
+        } else if record.is_made_by(&change.commit) || has_arrived && !is_overwritten {
+            change.state = ChangeState::Deployed;
+        } else if has_arrived {
+            change.state = ChangeState::Replaced;
+        }
+        later.push(change.commit.clone());
+    }
+}

@@ -1,0 +1,69 @@
+//! Decides how far the tool has come with each commit, and what stops it. Pure.
+//!
+//! | File | Decides |
+//! |---|---|
+//! | `partial` | whether the cluster has only a part of a version |
+//! | `problem` | which commit an error of the tool is about, and whether it is final |
+//! | `correction` | whether a commit waits behind the release that it corrects |
+//! | `log` | what has become of each recent commit |
+
+pub(crate) mod correction;
+mod log;
+pub(crate) mod partial;
+mod problem;
+
+use std::collections::BTreeMap;
+
+use super::assess::FollowInput;
+use crate::api::workload::ReleaseStamp;
+use crate::ids::Digest;
+use crate::rollout::state::delivery::{DeliveryRecord, PartialRelease, TrackedChange};
+use crate::rollout::state::followed::DeployRecord;
+
+/// What a pass has found out for the [`DeliveryRecord`].
+#[derive(Default)]
+pub(crate) struct DeliveryInput {
+    /// The recorded log, with the new commits of the branch.
+    pub(crate) log: Vec<TrackedChange>,
+    pub(crate) partial: Option<PartialRelease>,
+    /// Whether the last commit changes the candidate again. See [`correction::may_wait`].
+    pub(crate) is_corrected: bool,
+    /// See [`DeliveryRecord::overrides`]. Only a search of the history sets this.
+    pub(crate) overrides: Option<String>,
+}
+
+/// Completes a `record` whose other fields are decided.
+pub(super) fn complete(seen: &FollowInput<'_>, mut record: DeployRecord) -> DeployRecord {
+    record.delivery.log = log::updated(seen, &record);
+    record.delivery = DeliveryRecord {
+        problem: problem::of(seen, &record),
+        partial: seen.delivery.partial.clone(),
+        correction: correction::of(seen),
+        overrides: overrides(seen, &record),
+        stamps: stamps(seen, &record),
+        ..record.delivery
+    };
+    record
+}
+
+fn overrides(seen: &FollowInput<'_>, record: &DeployRecord) -> Option<String> {
+    let recorded = if seen.is_new() { None } else { seen.before.delivery.overrides.as_ref() };
+    let overrides = seen.delivery.overrides.as_ref().or(recorded)?;
+    (!seen.is_stable(record)).then(|| overrides.clone())
+}
+
+fn stamps(seen: &FollowInput<'_>, record: &DeployRecord) -> BTreeMap<Digest, ReleaseStamp> {
+    let mut stamps = seen.before.delivery.stamps.clone();
+    if seen.is_new()
+        && let Ok(joined) = &seen.joined
+    {
+        stamps.retain(|digest, _| {
+            seen.state.rejection(digest).is_some() || record.replaced.iter().any(|release| release.digest == *digest)
+        });
+        let stamp = ReleaseStamp::of(&joined.version.pod_template());
+        if !stamp.is_empty() && !seen.is_stable(record) {
+            stamps.insert(joined.digest.clone(), stamp);
+        }
+    }
+    stamps
+}

@@ -1,0 +1,171 @@
+//! How far the tool of a followed Deployment has come with each recent commit, and what stops it.
+//! `follow/delivery` decides each field.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use super::followed::DeployRecord;
+use super::format::is_default;
+use super::recorded::RolloutState;
+use crate::api::deploy_tool::ProblemState;
+use crate::api::names::REVISION_ANNOTATION;
+use crate::api::workload::ReleaseStamp;
+use crate::ids::{CommitSha, Digest};
+
+/// `status.followed.delivery` of an AgentRollout.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct DeliveryRecord {
+    /// Empty until the second change or version. Read it with [`DeployRecord::change_log`].
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) log: Vec<TrackedChange>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) problem: Option<ToolProblem>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) partial: Option<PartialRelease>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) correction: Option<WaitingCorrection>,
+    /// Names the parameter overrides that have made the version, unless it is stable.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) overrides: Option<String>,
+    /// The stamps of the versions whose templates the state may lose, such as rejected ones.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) stamps: BTreeMap<Digest, ReleaseStamp>,
+}
+
+/// A commit to `revertPaths`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct TrackedChange {
+    pub(crate) commit: CommitSha,
+    #[serde(flatten)]
+    pub(crate) state: ChangeState,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "state")]
+pub(crate) enum ChangeState {
+    /// It is not known to be deployed.
+    Pushed,
+    /// The same, and a later commit has changed each of its values again, or has followed its
+    /// failed deployment.
+    Overwritten { by: CommitSha },
+    /// The live version has it. Ends when the Deployment gets another version.
+    Deployed,
+    /// Stable has run it.
+    Released,
+    /// Its version was rejected or withdrawn.
+    RolledBack { version: Digest },
+    /// Another release has come before its verdict.
+    Replaced,
+}
+
+/// Why the tool has not deployed a commit.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ToolProblem {
+    /// The Application, Kustomization or HelmRelease.
+    pub(crate) reporter: String,
+    pub(crate) reason: String,
+    pub(crate) state: ProblemState,
+    /// `None`: the agent has no `revertPaths`, or the release came without a commit.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) commit: Option<CommitSha>,
+    pub(crate) since: Timestamp,
+}
+
+/// The tool has applied only some objects of a version, so the record keeps the previous one.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct PartialRelease {
+    pub(crate) since: Timestamp,
+    /// When Serin tests what the cluster has. `None`: the tool is failing, so no rest is coming.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) until: Option<Timestamp>,
+}
+
+/// A commit that changes the candidate again, and that the tool cannot apply while it waits for the
+/// verdict.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct WaitingCorrection {
+    pub(crate) commit: CommitSha,
+    /// When the rollout goes on without it.
+    pub(crate) until: Timestamp,
+}
+
+impl TrackedChange {
+    pub(crate) fn is_undeployed(&self) -> bool {
+        matches!(self.state, ChangeState::Pushed | ChangeState::Overwritten { .. })
+    }
+}
+
+impl fmt::Display for ToolProblem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { reporter, reason, .. } = self;
+        let what = self.commit.as_ref().map_or("the release".to_owned(), |commit| format!("commit {}", commit.short()));
+        match self.state {
+            ProblemState::Paused => write!(f, "{reporter} has not deployed {what} yet ({reason})"),
+            ProblemState::Retrying => write!(f, "{reporter} reports {reason}, and has not finished deploying {what}"),
+            ProblemState::Failed => {
+                write!(f, "{reporter} has failed to deploy {what} ({reason}); `kubectl describe` shows its error")
+            }
+        }
+    }
+}
+
+impl DeployRecord {
+    /// The recent commits to `revertPaths`, newest first.
+    pub(crate) fn change_log(&self) -> Vec<TrackedChange> {
+        match &self.changes.pushed {
+            Some(commit) if self.delivery.log.is_empty() => {
+                let state = if self.is_deployed(commit) { ChangeState::Deployed } else { ChangeState::Pushed };
+                vec![TrackedChange { commit: commit.clone(), state }]
+            }
+            Some(_) | None => self.delivery.log.clone(),
+        }
+    }
+
+    /// Whether this `change` has brought the live version.
+    pub(crate) fn is_made_by(&self, change: &CommitSha) -> bool {
+        [self.commit(), self.deployed_revert()].contains(&Some(change))
+    }
+
+    /// Whether there is evidence that the tool has deployed this very `change`.
+    pub(crate) fn is_deployed(&self, change: &CommitSha) -> bool {
+        self.is_made_by(change) || self.changes.applied.as_ref() == Some(change)
+    }
+
+    /// What Serin waits for until it counts a change as deployed.
+    pub(crate) fn awaited_evidence(&self) -> String {
+        let why = self.changes.unconfirmed.as_ref().map(|why| format!(": {why}"));
+        if self.is_reverted() || self.changes.applied.is_some() || self.revision().is_some() || why.is_some() {
+            return format!("waiting for your tool to deploy the commit{}", why.unwrap_or_default());
+        }
+        format!(
+            "waiting for the commit to change the pods, or for the annotation {REVISION_ANNOTATION} on the Deployment"
+        )
+    }
+
+    /// What keeps the tool from deploying a `change`. That can be an error in a later commit.
+    pub(crate) fn problem_of(&self, change: &CommitSha) -> Option<&ToolProblem> {
+        let problem = self.delivery.problem.as_ref()?;
+        let failed = problem.commit.as_ref()?;
+        let mut earlier = self.change_log().into_iter().skip_while(|logged| logged.commit != *failed);
+        (failed == change || earlier.any(|logged| logged.commit == *change && logged.is_undeployed()))
+            .then_some(problem)
+    }
+}
+
+impl RolloutState {
+    /// Whether the followed Deployment has the last proven version. Unlike `stable`, that is also
+    /// on the status branch.
+    pub(crate) fn is_stable_deployed(&self, namespace: &str) -> bool {
+        let deployed = self.followed.as_ref().and_then(|record| record.digest());
+        self.last_proven().is_some_and(|stable| deployed == Some(&stable.digest(namespace)))
+    }
+
+    pub(crate) fn delivery(&self) -> Option<&DeliveryRecord> {
+        self.followed.as_ref().map(|record| &record.delivery)
+    }
+}

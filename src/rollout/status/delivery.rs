@@ -1,0 +1,99 @@
+//! What the status says about the commits that the tool of a followed Deployment has to deploy.
+
+use jiff::SignedDuration;
+
+use super::details::{CommitDetails, CommitProgress};
+use crate::api::conditions::Reason;
+use crate::api::deploy_tool::ProblemState;
+use crate::api::duration::after;
+use crate::rollout::input::context::AgentContext;
+use crate::rollout::rules::holds::wait_for_correction;
+use crate::rollout::rules::transition::Transition;
+use crate::rollout::state::candidates::RejectedCandidate;
+use crate::rollout::state::delivery::{ChangeState, TrackedChange};
+use crate::rollout::state::followed::DeployRecord;
+use crate::rollout::state::recorded::RolloutState;
+
+/// How long a tool may retry until the agent counts as degraded.
+const RETRY_DEADLINE: SignedDuration = SignedDuration::from_mins(10);
+
+/// The error of the tool, if it needs a person.
+pub(super) fn failure(agent: &AgentContext<'_>, state: &RolloutState) -> Option<(Reason, String)> {
+    let problem = state.delivery()?.problem.as_ref()?;
+    let needs_person = match problem.state {
+        ProblemState::Paused => false,
+        ProblemState::Retrying => agent.now >= after(problem.since, RETRY_DEADLINE),
+        ProblemState::Failed => true,
+    };
+    needs_person.then(|| (Reason::DeployFailed, problem.to_string()))
+}
+
+/// The verdict on a partial release.
+pub(super) fn partial(agent: &AgentContext<'_>, state: &RolloutState) -> Option<(Reason, String)> {
+    let delivery = state.delivery().filter(|delivery| delivery.partial.is_some())?;
+    let tool = agent.world.other_tool.as_ref()?.tool_name();
+    Some(match &delivery.problem {
+        Some(problem) if problem.state == ProblemState::Failed => {
+            (Reason::DeployFailed, format!("{problem}; Serin does not test the part that is applied"))
+        }
+        Some(problem) => (Reason::Progressing, problem.to_string()),
+        None => (Reason::Progressing, format!("waiting for {tool} to apply the rest of the release")),
+    })
+}
+
+/// The sentence for the message of the agent.
+pub(super) fn note(agent: &AgentContext<'_>, next: &Transition) -> Option<String> {
+    let state = &next.state;
+    let correction = wait_for_correction(agent, state).filter(|reason| next.waiting.as_ref() != Some(reason));
+    partial(agent, state)
+        .map(|(_, message)| message)
+        .or_else(|| state.delivery()?.problem.as_ref().map(ToString::to_string))
+        .or_else(|| correction.as_ref().map(ToString::to_string))
+}
+
+/// Where each recent commit stands, newest first.
+pub(super) fn commits(state: &RolloutState, namespace: &str) -> Vec<CommitDetails> {
+    let Some(record) = state.followed.as_deref() else { return Vec::new() };
+    let details = |change: TrackedChange| CommitDetails {
+        progress: progress(state, record, &change, namespace),
+        commit: change.commit,
+    };
+    record.change_log().into_iter().map(details).collect()
+}
+
+fn progress(state: &RolloutState, record: &DeployRecord, change: &TrackedChange, namespace: &str) -> CommitProgress {
+    let rejection = match &change.state {
+        ChangeState::RolledBack { version } => state.rejection(version),
+        ChangeState::Deployed => record.digest().and_then(|version| state.rejection(version)),
+        _ => None,
+    };
+    // A rejection also fails the tool's hook, and says more.
+    if rejection.is_none()
+        && let Some(problem) = record.problem_of(&change.commit)
+    {
+        let message = problem.to_string();
+        if problem.state == ProblemState::Failed {
+            return CommitProgress::Failed { message };
+        } else if change.state != ChangeState::Deployed {
+            return CommitProgress::Pending { message };
+        }
+    }
+    match change.state {
+        ChangeState::Pushed | ChangeState::Overwritten { .. } if !record.is_deployed(&change.commit) => {
+            CommitProgress::Pending { message: record.awaited_evidence() }
+        }
+        // A partial release hides the verdict on the recorded version.
+        ChangeState::Deployed if record.delivery.partial.is_some() => match rejection {
+            Some(rejection) => CommitProgress::Failed { message: rejection.summary() },
+            None if state.is_stable_deployed(namespace) => CommitProgress::Released,
+            None => CommitProgress::Pending { message: "no verdict yet; a later release is partly applied".to_owned() },
+        },
+        // The log has no verdict on a Deployment that Serin refuses, but the condition has.
+        ChangeState::Pushed | ChangeState::Overwritten { .. } | ChangeState::Deployed => CommitProgress::Deployed,
+        ChangeState::Released => CommitProgress::Released,
+        ChangeState::Replaced => CommitProgress::Replaced,
+        ChangeState::RolledBack { .. } => {
+            CommitProgress::Failed { message: rejection.map_or("rolled back".to_owned(), RejectedCandidate::summary) }
+        }
+    }
+}
