@@ -237,7 +237,16 @@ fn scope(namespace: &str) -> String {
     if namespace.is_empty() { "at the cluster scope".to_owned() } else { format!("in namespace {namespace:?}") }
 }
 
+fn is_by_admission(message: &str) -> bool {
+    message.contains(" denied the request") || message.contains(" denied request")
+}
+
 impl ClusterError {
+    /// Whether an admission policy or a webhook has denied the write.
+    pub(crate) fn is_denial(&self) -> bool {
+        matches!(self, Self::Invalid { why, .. } if is_by_admission(why))
+    }
+
     /// Whether the API server works, and a webhook for this object does not.
     pub(crate) fn is_of_webhook(&self) -> bool {
         let words = ["failed calling webhook", "conversion webhook for"];

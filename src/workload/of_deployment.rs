@@ -7,11 +7,11 @@
 use serde_json::{Value, json};
 
 use super::{AgentSide, RenderError, WorkloadSettings, owned_by};
+use crate::api::inherited::prune_protection;
 use crate::api::names::{
     MANAGED_BY_LABEL, PORT_ANNOTATION, STANDALONE_LABEL, TRACK_LABEL, VERSION_ANNOTATION, WORKLOAD_LABEL,
     candidate_deployment,
 };
-use crate::api::other_tools::prune_protection;
 use crate::api::workload::{
     MANAGER_OF_PODS, Workload, WorkloadOwner, account_of, adopts_objects, pod_source, stable_name,
 };

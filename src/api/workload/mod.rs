@@ -16,6 +16,7 @@ mod pod_template;
 mod properties;
 mod pull_policy;
 mod restart_markers;
+mod stamp;
 mod standalone;
 mod strategy;
 
@@ -43,6 +44,7 @@ pub(crate) use pod_template::{
 pub(crate) use properties::{Isolation, VersionSource, WorkloadOwner};
 pub(crate) use pull_policy::{CachedContainers, with_original_pull_policy};
 pub(crate) use restart_markers::RestartMarkers;
+pub(crate) use stamp::ReleaseStamp;
 pub(crate) use standalone::Standalone;
 pub(crate) use strategy::UpdateLimits;
 
@@ -162,6 +164,14 @@ pub(crate) fn workload_objects(agent: &Object) -> Vec<Object> {
 
 pub(crate) fn service_name(agent: &Object) -> &str {
     workload_kind(agent).service_name(agent).unwrap_or(agent.name())
+}
+
+/// The `Host` headers of requests to the Service of an agent. Empty for generated pods.
+pub(crate) fn service_hosts(agent: &Object) -> Vec<String> {
+    let Some(port) = pod_source(agent).template().and_then(Workload::port) else { return Vec::new() };
+    let name = service_name(agent);
+    let qualified = [".svc.cluster.local", ".svc", ""].map(|suffix| format!("{name}.{}{suffix}", agent.namespace()));
+    qualified.into_iter().chain([name.to_owned()]).flat_map(|host| [format!("{host}:{port}"), host]).collect()
 }
 
 /// The namespace and name of the Service of an agent. Routes refer to the agent by them.

@@ -5,8 +5,8 @@ use std::time::Duration;
 use kube::core::Status;
 
 use super::request::RequestTarget;
-use crate::cluster::ClusterError;
 use crate::cluster::secrecy::without_values;
+use crate::cluster::{ClusterError, is_by_admission};
 
 /// A response with an error status.
 #[derive(Debug)]
@@ -124,8 +124,7 @@ fn is_read(verb: &str) -> bool {
 
 /// Whether the message is from RBAC. Messages of webhooks and policies may also contain "cannot".
 fn is_from_rbac(message: &str) -> bool {
-    let is_by_admission = message.contains(" denied the request") || message.contains(" denied request");
-    !is_by_admission && (message.contains(" cannot ") || message.contains("attempting to grant"))
+    !is_by_admission(message) && (message.contains(" cannot ") || message.contains("attempting to grant"))
 }
 
 #[cfg(test)]

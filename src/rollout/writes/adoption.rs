@@ -6,10 +6,11 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use crate::api::names::{AGENT_LABEL, APPLIED_ANNOTATION, MANAGED_BY_LABEL, WORKLOAD_LABEL};
+use crate::api::names::{AGENT_LABEL, APPLIED_ANNOTATION, MANAGED_BY_LABEL, WORKLOAD_LABEL, candidate_deployment};
 use crate::api::workload::{WorkloadOwner, adopts_objects, deployment_keys, workload_objects};
 use crate::apply::hand_over::take_over;
 use crate::apply::{take_ownership, tracked_by};
+use crate::ids::AgentKey;
 use crate::object::{CONTROLLER_ANNOTATION, FieldManager, Kind, MergePatch, Object, Part};
 use crate::rollout::input::world::World;
 use crate::rollout::plan::{Plan, Stage, Write};
@@ -28,7 +29,8 @@ pub(crate) fn plan(world: &World) -> Option<Plan> {
             take_over(live, agent.name(), &uid)
         } else if world.origin.synced().is_some() && is_earlier_stable(agent, live) && !live.is_controlled_by(&uid) {
             json!({"metadata": {"annotations": {CONTROLLER_ANNOTATION: uid.as_str()}}})
-        } else if is_orphan_of(agent, live) {
+        } else if is_orphan_of(agent, live) || is_left_canary(&agent.agent_key(), live) && !live.is_controlled_by(&uid)
+        {
             // After a restore, the backup tool owns all fields, so Serin could never remove a
             // field.
             let mut patch = take_ownership(live, FieldManager::Rollout).unwrap_or_else(|| json!({}));
@@ -74,4 +76,14 @@ pub(crate) fn is_earlier_stable(agent: &Object, object: &Object) -> bool {
     WorkloadOwner::of(agent) == WorkloadOwner::OtherTool
         && object.is_named_by(&deployment_keys(agent)[0])
         && object.label(WORKLOAD_LABEL) == Some(agent.name())
+}
+
+/// Whether `object` is a canary Deployment that outlives its `agent`, because the followed
+/// Deployment owns it too.
+pub(crate) fn is_left_canary(agent: &AgentKey, object: &Object) -> bool {
+    object.is_of(&Kind::DEPLOYMENT)
+        && object.name() == candidate_deployment(&agent.name)
+        && object.label(WORKLOAD_LABEL) == Some(&agent.name)
+        && object.texts("/metadata/ownerReferences/*/kind").any(|kind| kind == Kind::DEPLOYMENT.kind)
+        && !object.is_terminating()
 }

@@ -11,12 +11,14 @@
 //! | How do a restart and the digests of floating tags reach the pods? | `pod_template` |
 //! | When does the readiness gate of a candidate open? | `readiness_gate` |
 //! | What does the deletion of an agent with a `workloadRef` wait for? | `release`, `leave` |
+//! | How does Argo CD show both versions, and stay healthy? | `followed` |
 //! | What happens after a restore? | `adoption` |
 //! | Who manages an agent in a cluster with the Omnia operator? | `omnia_operator` |
 
 pub(crate) mod adoption;
 pub(crate) mod autoscaler;
 mod earlier_template;
+mod followed;
 mod leave;
 pub(crate) mod omnia_operator;
 pub(super) mod pod_template;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
 
-use super::{pod_template, readiness_gate};
+use super::{followed, pod_template, readiness_gate};
 use crate::api::conditions::{ConditionType, Reason};
 use crate::api::names;
 use crate::api::other_tools::is_kept;
@@ -15,6 +15,7 @@ use crate::apply::{Difference, add_hash, difference, owned_fields};
 use crate::ids::Uid;
 use crate::object::{Apply, CONTROLLER_ANNOTATION, Expect, FieldManager, Kind, MergePatch, Object, ObjectKey, Part};
 use crate::rollout::input::context::{AgentContext, name_taken};
+use crate::rollout::input::deployment::{Deployment, own_canary};
 use crate::rollout::input::git::{AgentOrigin, GitView, ManifestStatus};
 use crate::rollout::plan::{Plan, PlannedWrite, Stage, Write};
 use crate::rollout::routing::{ROUTERS, RouteChanges, bypasses_service};
@@ -279,14 +280,21 @@ impl Workloads<'_> {
     }
 
     fn delete_candidate(&mut self, name: &str) -> Needed {
-        let Some(deployment) = &self.agent.candidate_deployment else { return Needed::Only(Vec::new()) };
-        if !deployment.is_terminating {
-            let key = ObjectKey::new(Kind::DEPLOYMENT, &self.agent.key.namespace, name);
-            if self.agent.world.server.refused_deletes.contains_key(&key) {
+        let world = self.agent.world;
+        let Some(live) = own_canary(&world.agent, &world.live) else { return Needed::Only(Vec::new()) };
+        let deployment = Deployment::read(live);
+        let key = live.key();
+        if deployment.is_terminating {
+            return Needed::All;
+        }
+        if !followed::keeps_canary(self.agent) || world.server.refused_applies.contains_key(&key) {
+            if world.server.refused_deletes.contains_key(&key) {
                 // The Deployment stays, but without pods.
                 self.scale(name, 0);
             }
-            self.delete(key, deployment.uid.clone());
+            self.delete(key, deployment.uid);
+        } else if !deployment.is_retired {
+            self.apply(Stage::RemovePods, followed::retired(live), Some(live), false);
         }
         // The pods still mount its ConfigMaps.
         Needed::All
@@ -355,7 +363,7 @@ impl Workloads<'_> {
 
     /// Applies an object if it differs from the live one. `stage` is for writes that remove no
     /// pods.
-    fn ensure(&mut self, stage: Stage, mut object: Object) -> Option<WriteError> {
+    fn ensure(&mut self, stage: Stage, object: Object) -> Option<WriteError> {
         let key = object.key();
         let live = self.agent.world.live_at(&key);
         if live.is_some_and(|live| !live.is_controlled_by(&self.agent.uid)) {
@@ -365,6 +373,7 @@ impl Workloads<'_> {
             return None;
         }
         let live = live.map(AsRef::as_ref);
+        let mut object = followed::with_metadata(self.agent, object, live);
         live.into_iter().for_each(|live| keep_overwritten_label(live, &mut object));
         add_hash(&mut object);
         if let Some(live) = live.filter(|live| live.is_of(&Kind::DEPLOYMENT)) {
@@ -406,7 +415,8 @@ impl Workloads<'_> {
         let Some(live) = live.filter(|live| live.is_controlled_by(&self.agent.uid)) else { return };
         let before = live.integer("/spec/replicas").unwrap_or(1);
         let after = i64::from(replicas);
-        if before == after || live.is_terminating() {
+        // A retired Deployment has the template of an earlier candidate.
+        if before == after || live.is_terminating() || Deployment::read(live).is_retired {
             return;
         }
         let mut object = owned_fields(live, FieldManager::Rollout, Part::Main);
