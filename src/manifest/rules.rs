@@ -52,6 +52,8 @@ pub(crate) struct Rules {
     pub(crate) build: Option<Recipe>,
     /// The files and directories outside of the source that a rollback may edit.
     pub(crate) revert_paths: Vec<TreePath>,
+    /// The namespaces with the Applications, Kustomizations and HelmReleases of followed apps.
+    pub(crate) tool_namespaces: Vec<String>,
     /// Whether `rollout.after` counts. A simulation has no other cluster.
     pub(crate) waits_for_others: bool,
 }
@@ -74,6 +76,7 @@ impl Default for Rules {
             decides: true,
             build: None,
             revert_paths: Vec::new(),
+            tool_namespaces: Vec::new(),
             waits_for_others: true,
         }
     }

@@ -127,6 +127,17 @@ impl Credentials {
         self.account.is_some()
     }
 
+    pub(crate) fn has_email_account(&self) -> bool {
+        self.account.as_ref().is_some_and(|account| account.username.contains('@'))
+    }
+
+    /// The other headers and the certificate authorities, for requests that must not log in.
+    pub(crate) fn without_account(&self) -> Self {
+        let mut headers = self.headers.clone();
+        headers.remove(AUTHORIZATION);
+        Self { headers, tls: self.tls.clone(), secrets: self.secrets.clone(), ..Self::none() }
+    }
+
     /// Only the certificate authorities, for a server that must not get the agent's headers.
     pub(super) fn trust_for(&self, url: &Url) -> Self {
         Self { server: url.origin().ascii_serialization(), tls: self.tls.clone(), ..Self::none() }

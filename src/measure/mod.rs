@@ -99,6 +99,7 @@ pub struct HttpMetricSource {
     conversations: Places,
     /// `None`: requests go to the addresses of pods.
     forwarder: Option<Arc<dyn PortForwarder>>,
+    oauth_tokens: Arc<conversation::OAuthTokens>,
 }
 
 /// Whether the explanations of failed evaluations are quoted. They can contain personal data.
@@ -120,6 +121,7 @@ impl HttpMetricSource {
             answers: FailedAnswers::default(),
             conversations: Places::new(conversation::MAX_OF_NAMESPACE),
             forwarder: None,
+            oauth_tokens: Arc::default(),
         }
     }
 

@@ -13,7 +13,7 @@ use crate::api::analysis::verdict::Samples;
 use crate::api::analysis::verdict::comparison::PairCounts;
 use crate::ids::MetricValue;
 use crate::measure::access::credentials;
-use crate::measure::conversation::{ConversationParties, RequestCounts, Respondent, stable_check};
+use crate::measure::conversation::{CaseScript, ConversationParties, RequestCounts, Respondent, stable_check};
 use crate::measure::source::{MeasurementAttempt, MetricSource, into_attempt};
 use crate::measure::{FailedAnswers, MeasurementAccess, Observation, Places};
 use crate::rollout::input::measurement::{
@@ -47,7 +47,10 @@ struct ScriptedAgent(AnswerScript, AgentSide);
 
 #[async_trait]
 impl Respondent for ScriptedAgent {
-    async fn converse(&self, _id: &str, turns: &[TestTurn], _: &mut RequestCounts) -> Result<Vec<Answer>, String> {
+    async fn converse(&self, _id: &str, script: CaseScript<'_>, _: &mut RequestCounts) -> Result<Vec<Answer>, String> {
+        let CaseScript::Turns(turns) = script else {
+            return Err("a simulation has no judge to play the user".to_owned());
+        };
         let answer = |turn: &TestTurn| {
             let text = (self.0)(self.1, &turn.message);
             let tokens = TokenCounts { input: Some(turn.message.len() as u64), output: Some(text.len() as u64) };

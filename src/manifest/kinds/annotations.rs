@@ -2,14 +2,15 @@
 
 use crate::api::duration::parse_duration;
 use crate::api::names::{
-    AFTER_TESTS_ANNOTATION, CREDENTIALS_ANNOTATION, DRAIN_TIMEOUT_ANNOTATION, IGNORE_ANNOTATION, ON_DELETE_ANNOTATION,
-    ON_DELETE_DELETE, ON_DELETE_RELEASE, ON_EDIT_ANNOTATION, ON_EDIT_APPLY, PROGRESS_DEADLINE_ANNOTATION,
-    PROMOTE_ANNOTATION, PROMOTION_ANNOTATION, REGISTRATION_DELAY_ANNOTATION, REJECT_ANNOTATION, RESUME_ANNOTATION,
-    RETRY_ANNOTATION, ROLLBACK_ANNOTATION,
+    ACCEPT_ANNOTATION, AFTER_TESTS_ANNOTATION, CREDENTIALS_ANNOTATION, DRAIN_TIMEOUT_ANNOTATION, IGNORE_ANNOTATION,
+    ON_DELETE_ANNOTATION, ON_DELETE_DELETE, ON_DELETE_RELEASE, ON_EDIT_ANNOTATION, ON_EDIT_APPLY,
+    PROGRESS_DEADLINE_ANNOTATION, PROMOTE_ANNOTATION, PROMOTION_ANNOTATION, REGISTRATION_DELAY_ANNOTATION,
+    REJECT_ANNOTATION, RESUME_ANNOTATION, RETRY_ANNOTATION, ROLLBACK_ANNOTATION,
 };
 use crate::api::switches::SWITCHES;
 use crate::api::version::OnEdit;
 use crate::api::version::content::CONTENT_KINDS;
+use crate::api::waiver::Waiver;
 use crate::manifest::syntax::{CheckRule, Content, Diagnostic, MapEntry, Node, names, quote};
 use crate::object::Kind;
 use crate::spelling::did_you_mean;
@@ -23,6 +24,7 @@ const NOTES: [&str; 2] = [PROMOTION_ANNOTATION, ROLLBACK_ANNOTATION];
 fn known(kind: &Kind) -> &'static [&'static str] {
     if *kind == Kind::AGENT_RUNTIME {
         &[
+            ACCEPT_ANNOTATION,
             AFTER_TESTS_ANNOTATION,
             DRAIN_TIMEOUT_ANNOTATION,
             IGNORE_ANNOTATION,
@@ -75,6 +77,11 @@ fn invalid(kind: &Kind, entry: &MapEntry) -> Option<Diagnostic> {
         let error = parse_duration(text).err()?;
         let found = Diagnostic::new(entry.value.at, CheckRule::InvalidField, field(entry), error.to_string());
         return Some(Diagnostic { hint: error.hint(), ..found });
+    }
+    if entry.key == ACCEPT_ANNOTATION {
+        let message = format!("this value has no effect: {}", Waiver::parse(text).err()?);
+        let warning = Diagnostic::new(entry.value.at, CheckRule::Suspicious, field(entry), message);
+        return Some(warning.hint("remove it, and run `serin retry AGENT --accept REASON`"));
     }
     if entry.key == CREDENTIALS_ANNOTATION {
         let why = names::check_subdomain(text).err()?;

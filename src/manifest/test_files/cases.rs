@@ -9,7 +9,7 @@ use crate::manifest::syntax::{CheckRule, Diagnostic, MAX_DIAGNOSTICS, Node};
 use crate::manifest::test_files::{self, TABLES, csv_tests, file_text, has_ending};
 use crate::object::Object;
 
-pub(crate) const NO_JUDGE: &str = "`llm-rubric` needs a judge";
+pub(crate) const NO_JUDGE: &str = "`llm-rubric` needs a judge, and so does `goal`";
 
 pub(crate) const JUDGE_HINT: &str = "add `judge: {providerRef: {name: NAME}}` with a Provider in this namespace";
 

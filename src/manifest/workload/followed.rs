@@ -7,11 +7,11 @@ use serde_json::{Value, json};
 
 use super::rules::check_part;
 use super::{WorkloadError, choose_service, complete};
+use crate::api::inherited::untracked_labels;
 use crate::api::names::{
     ON_EDIT_ANNOTATION, ON_EDIT_APPLY, PINNED_ANNOTATION, PORT_ANNOTATION, RESTART_ANNOTATION, STANDALONE_LABEL,
     TRACK_LABEL, WORKLOAD_LABEL,
 };
-use crate::api::other_tools::untracked_labels;
 use crate::api::references::read_by_pods;
 use crate::api::version::content::{ContentItem, VersionContent, original_of, references_to_content};
 use crate::api::version::{Edit, OnEdit, Version, annotate_pods, maintains_stable};

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use serde_json::Value;
+
 use crate::api::PromptPackRef;
 use crate::api::references::prompt_pack::{PromptPack, resolve_pack};
 use crate::manifest::workload::followed::used_by_pods;
@@ -32,15 +34,79 @@ pub(crate) fn prompts_with_pack(
     let mut found = Vec::new();
     for map in objects.iter().filter(|it| it.is_of(&Kind::CONFIG_MAP)) {
         let entries = map.at("/data").and_then(|data| data.as_object()).into_iter().flatten();
-        let is_prompt = |key: &str| used.contains(&map.key()) && (names_prompt(map.name()) || names_prompt(key));
-        let entries = entries.filter(|(key, _)| Some(&map.key()) == pack || is_prompt(key));
-        found.extend(entries.map(|(key, text)| (format!("{key} of {}", map.key()), text)));
+        for (key, text) in entries.filter_map(|(key, text)| Some((key, text.as_str()?))) {
+            let place = format!("{key} of {}", map.key());
+            let is_named = names_prompt(map.name()) || names_prompt(key);
+            if Some(&map.key()) == pack {
+                found.push((place, text.to_owned()));
+            } else if used.contains(&map.key()) {
+                match settings_in(key, text) {
+                    Some(settings) => found.push((place, prompts_among(&settings, is_named).join("\n\n"))),
+                    None if is_named => found.push((place, text.to_owned())),
+                    None => {}
+                }
+            }
+        }
     }
     let containers = owner.spec()["template"]["spec"]["containers"].as_array().into_iter().flatten();
     for variable in containers.filter_map(|it| it["env"].as_array()).flatten() {
         let name = variable["name"].as_str().filter(|name| names_prompt(name));
-        found.extend(name.map(|name| (format!("the variable {name}"), &variable["value"])));
+        found
+            .extend(name.map(|name| format!("the variable {name}")).zip(variable["value"].as_str().map(str::to_owned)));
     }
-    let texts = found.into_iter().filter_map(|(place, text)| Some((place, text.as_str()?.to_owned())));
-    texts.filter(|(_, text)| is_prose(text)).collect()
+    found.retain(|(_, text)| is_prose(text));
+    found
+}
+
+/// The prompt in a file that a person has named. In YAML or JSON, it is the texts below the keys
+/// that name a prompt, or else all texts.
+pub(crate) fn prompt_in_file(name: &str, text: &str) -> String {
+    let Some(settings) = settings_in(name, text) else { return text.trim().to_owned() };
+    let named = prompts_among(&settings, false);
+    if named.is_empty() { prompts_among(&settings, true) } else { named }.join("\n\n")
+}
+
+/// The content of a YAML or JSON file. Its other values, such as an API key, are no prompt.
+fn settings_in(name: &str, text: &str) -> Option<Value> {
+    [".yaml", ".yml", ".json"].iter().find(|ending| name.ends_with(**ending))?;
+    serde_saphyr::from_str(text).ok().filter(|value: &Value| value.is_object() || value.is_array())
+}
+
+/// The sentences in a `value`. `is_named`: a key above it names a prompt.
+fn prompts_among(value: &Value, is_named: bool) -> Vec<&str> {
+    match value {
+        Value::String(text) if is_named && is_prose(text) => vec![text.trim()],
+        Value::Array(items) => items.iter().flat_map(|item| prompts_among(item, is_named)).collect(),
+        Value::Object(fields) => {
+            fields.iter().flat_map(|(key, field)| prompts_among(field, is_named || names_prompt(key))).collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    const SETTINGS: &str = "models: [{model: small, api_key: a key with four words}]\n\
+                            instructions: [{type: general, content: We are closed on Sunday.}]";
+
+    #[test]
+    fn only_the_prompt_of_a_settings_file_counts() {
+        let metadata = json!({"name": "bot", "namespace": "shop"});
+        let pod = json!({"volumes": [{"name": "config", "configMap": {"name": "bot"}}]});
+        let deployment = json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": metadata, "spec": {"template": {"spec": pod}}});
+        let config_map =
+            json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {"config.yml": SETTINGS}});
+        let found =
+            prompts_of(&Object::from_value(deployment).unwrap(), &[Object::from_value(config_map).unwrap().into()]);
+        assert_eq!(found, [("config.yml of ConfigMap shop/bot".to_owned(), "We are closed on Sunday.".to_owned())]);
+        assert_eq!(prompt_in_file("config.yml", SETTINGS), "We are closed on Sunday.");
+        assert_eq!(
+            prompt_in_file("bot.json", r#"{"role": "system", "content": "Be brief and kind."}"#),
+            "Be brief and kind."
+        );
+    }
 }

@@ -9,6 +9,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::confirm::{ConfirmError, ConfirmedRun, TryLedger};
 use super::pair_evidence::check_refusals;
+use super::transcripts::MissedCases;
 use super::{
     CaseLog, CaseRounds, CaseRunner, FailedAnswers, HOTFIX_HINT, JudgedPair, MISSES_IF_DOWN, MissingEvidence,
     refusal_warning, without_shared_errors,
@@ -17,6 +18,7 @@ use crate::api::analysis::conversation::TestCase;
 use crate::api::analysis::conversation::support::NO_TOKENS;
 use crate::api::analysis::verdict::Samples;
 use crate::api::analysis::verdict::comparison::PairCounts;
+use crate::api::waiver::MAX_WAIVED_CASES;
 use crate::manifest::read_cases;
 use crate::measure::{Observation, Places};
 use crate::object::short_hash;
@@ -39,12 +41,15 @@ pub struct FinishedConversations {
     /// With `confirm`, this takes the place of `cases`.
     pub(crate) tries: Mutex<TryLedger>,
     pub(crate) log: CaseLog,
+    pub(super) missed: MissedCases,
 }
 
 struct FinishedCase {
     /// `None`: the candidate has passed.
     failed: Option<FailedCase>,
     is_required: bool,
+    /// Whether the candidate has given an answer in each turn.
+    is_answered: bool,
     /// The results of both versions, if each case goes to both.
     pair: Option<PairCounts>,
     judged: Option<JudgedPair>,
@@ -99,7 +104,9 @@ pub(super) async fn hold(
         finished.log.skips_stable.store(finished.is_stable_down(), Ordering::Relaxed);
         match runner.run(&id_of(number), case, &finished.log).await {
             Ok(result) => {
+                finished.missed.add(number, case, &result, true);
                 let done = FinishedCase {
+                    is_answered: result.candidate.is_answered(),
                     failed: result.failed_case(case, answers),
                     is_required: case.is_required,
                     pair: request.is_paired.then(|| PairCounts::of_case(result.passes())),
@@ -140,6 +147,7 @@ pub(super) async fn hold(
         samples,
     )?;
     observed.details.pairwise = pairwise;
+    observed.details.transcripts = finished.missed.worst(answers, |_| None);
     observed.measured.warnings.splice(..0, warnings.iter().map(|warning| inert(warning)));
     Ok(observed)
 }
@@ -189,6 +197,7 @@ impl FinishedConversations {
                 stable: StableResult::Unknown,
                 answers: None,
             });
+            done.is_answered = false;
             done.pair = done.pair.map(|pair| PairCounts::of_case([false, pair.stable > 0]));
         }
     }
@@ -206,6 +215,8 @@ pub(super) fn cases_of(request: &ConversationRequest) -> Result<Vec<TestCase>, S
     if request.purpose == ConversationPurpose::Retest {
         cases.retain(TestCase::may_repeat);
     }
+    let waived = cases.iter_mut().filter(|case| request.waived_cases.contains(&without_controls(&case.name)));
+    waived.for_each(TestCase::waive);
     if cases.iter().any(TestCase::needs_prices) {
         request.protocol.shows_tokens().then_some(()).ok_or(NO_TOKENS)?;
         request.pricing(AgentSide::Candidate)?;
@@ -238,11 +249,16 @@ fn observation(finished: &[&FinishedCase], samples: usize) -> Result<Observation
 
 fn sum_up<'a>(finished: impl Iterator<Item = &'a FinishedCase>) -> TestedCases {
     let mut cases = TestedCases::default();
-    for FinishedCase { failed, .. } in finished {
+    for FinishedCase { failed, is_required, is_answered, .. } in finished {
+        if let Some(failed) = failed.as_ref().filter(|_| *is_answered && !is_required) {
+            cases.waivable.push(failed.case.clone());
+        }
+        cases.has_unanswered_failure |= failed.is_some() && !is_answered;
         cases.total += 1;
         cases.passed += u32::from(failed.is_none());
         cases.failed.extend(failed.clone());
     }
+    cases.waivable.truncate(MAX_WAIVED_CASES);
     cases.failed.sort_by_key(|case| case.stable);
     let mut named = BTreeSet::new();
     cases.failed.retain(|case| named.len() < MAX_FAILED_CASES && named.insert(case.case.clone()));

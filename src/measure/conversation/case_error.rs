@@ -1,6 +1,6 @@
 //! Why a case has no result.
 
-pub(super) const NEITHER_ANSWERS: &str = "neither version answers";
+pub(super) use crate::rollout::input::measurement::NEITHER_ANSWERS;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct CaseError {

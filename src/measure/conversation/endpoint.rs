@@ -11,10 +11,12 @@ use rustls::ClientConfig;
 use tokio::time::{Instant, timeout};
 
 use super::events::CUT_OFF;
+use super::host::HostNames;
 use super::line::Line;
 use super::login::{AgentLogin, LastLogin};
-use super::protocols;
+use super::protocols::{self, ChatSession};
 use super::reasoning::after_reasoning;
+use super::simulated_user::CaseScript;
 use super::throttling::RequestCounts;
 use crate::api::analysis::conversation::{Answer, ChatProtocol, ConversationQuery, Pricing, TestTurn};
 use crate::measure::client::cause;
@@ -33,7 +35,12 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) trait Respondent: Send + Sync {
     /// Sends the messages of a case in a new session, and returns one answer for each. Adds its
     /// requests to `counts`.
-    async fn converse(&self, id: &str, turns: &[TestTurn], counts: &mut RequestCounts) -> Result<Vec<Answer>, String>;
+    async fn converse(
+        &self,
+        id: &str,
+        script: CaseScript<'_>,
+        counts: &mut RequestCounts,
+    ) -> Result<Vec<Answer>, String>;
 
     /// `text` without the credential, which an agent may repeat.
     fn mask(&self, text: &str) -> String {
@@ -99,11 +106,17 @@ pub(crate) struct AgentServer {
     /// `None`: Serin does not watch this server.
     pub(super) pod: Option<Arc<Object>>,
     pub(super) last_login: Arc<LastLogin>,
+    pub(super) hosts: Arc<HostNames>,
 }
 
 impl AgentServer {
     pub(crate) fn new(url: Url, forwarded: Option<ForwardedPort>) -> Self {
-        Self { url, forwarded, pod: None, last_login: Arc::default() }
+        Self { url, forwarded, pod: None, last_login: Arc::default(), hosts: Arc::default() }
+    }
+
+    /// Adds the names to try if the app in a `pod` checks the `Host` header.
+    pub(crate) fn with_hosts(self, pod: &Object, of_service: &[String]) -> Self {
+        Self { hosts: Arc::new(HostNames::new(pod, of_service)), ..self }
     }
 
     pub(super) fn with_pod(self, pod: &Arc<Object>) -> Self {
@@ -120,7 +133,7 @@ impl AgentServer {
 
     /// The same server, for another login.
     pub(crate) fn logged_out(&self) -> Self {
-        Self::new(self.url.clone(), self.forwarded.clone())
+        Self { hosts: Arc::clone(&self.hosts), ..Self::new(self.url.clone(), self.forwarded.clone()) }
     }
 }
 
@@ -240,37 +253,52 @@ impl AgentEndpoint {
     }
 
     pub(super) async fn talk(&self, line: &Line<'_>, turns: &[TestTurn]) -> Result<Vec<Answer>, String> {
-        line.log_in().await?;
-        let mut session = protocols::open(&self.settings.protocol, &self.settings.model, line).await?;
+        let mut session = self.open(line).await?;
         let mut answers = Vec::new();
         for turn in turns {
-            *line.delay.lock() = Duration::ZERO;
-            let start = Instant::now();
-            let answer = session.say(line, turn).await?;
-            let latency = start.elapsed().saturating_sub(*line.delay.lock());
-            line.counts.lock().accepted += 1;
-            let cost = self.settings.pricing.and_then(|pricing| pricing.cost(answer.tokens));
-            let text =
-                if turn.shows_thinking || turn.names_tags { &answer.text } else { after_reasoning(&answer.text) };
-            let lacks_tokens = turn.needs_prices() && answer.tokens.output.is_none();
-            if answer.lacks_end && (text.trim().is_empty() || lacks_tokens) {
-                return Err(CUT_OFF.to_owned());
-            }
-            answers.push(Answer { cost, text: within_limit(text.to_owned())?, latency, ..answer });
+            answers.push(self.say(line, session.as_mut(), turn).await?);
         }
         session.close().await;
         Ok(answers)
+    }
+
+    pub(super) async fn open(&self, line: &Line<'_>) -> Result<Box<dyn ChatSession + '_>, String> {
+        line.log_in().await?;
+        protocols::open(&self.settings.protocol, &self.settings.model, line).await
+    }
+
+    pub(super) async fn say(
+        &self,
+        line: &Line<'_>,
+        session: &mut dyn ChatSession,
+        turn: &TestTurn,
+    ) -> Result<Answer, String> {
+        *line.delay.lock() = Duration::ZERO;
+        let start = Instant::now();
+        let answer = session.say(line, turn).await?;
+        let latency = start.elapsed().saturating_sub(*line.delay.lock());
+        line.counts.lock().accepted += 1;
+        let cost = self.settings.pricing.and_then(|pricing| pricing.cost(answer.tokens));
+        let text = if turn.shows_thinking || turn.names_tags { &answer.text } else { after_reasoning(&answer.text) };
+        let lacks_tokens = turn.needs_prices() && answer.tokens.output.is_none();
+        if answer.lacks_end && (text.trim().is_empty() || lacks_tokens) {
+            return Err(CUT_OFF.to_owned());
+        }
+        Ok(Answer { cost, text: within_limit(text.to_owned())?, latency, ..answer })
     }
 
     /// Runs one conversation on a `line`, and updates the `counts` with which that has started.
     pub(super) async fn converse_on(
         &self,
         line: &Line<'_>,
-        turns: &[TestTurn],
+        script: CaseScript<'_>,
         counts: &mut RequestCounts,
     ) -> Result<Vec<Answer>, String> {
         let limit = self.settings.timeout;
-        let answers = timeout(limit, self.talk(line, turns)).await;
+        let answers = match script {
+            CaseScript::Turns(turns) => timeout(limit, self.talk(line, turns)).await,
+            CaseScript::Goal(user) => user.pursue(self, line).await,
+        };
         let before = std::mem::replace(counts, *line.counts.lock());
         let is_complete = matches!(&answers, Ok(Ok(all)) if all.iter().all(|answer| !answer.lacks_end));
         if !is_complete && let Some(ConnectionFault::OfCluster(why)) = line.fault.lock().clone() {
@@ -285,8 +313,13 @@ impl AgentEndpoint {
 
 #[async_trait]
 impl Respondent for AgentEndpoint {
-    async fn converse(&self, id: &str, turns: &[TestTurn], counts: &mut RequestCounts) -> Result<Vec<Answer>, String> {
-        self.converse_on(&Line::new(self, id, *counts)?, turns, counts).await
+    async fn converse(
+        &self,
+        id: &str,
+        script: CaseScript<'_>,
+        counts: &mut RequestCounts,
+    ) -> Result<Vec<Answer>, String> {
+        self.converse_on(&Line::new(self, id, *counts)?, script, counts).await
     }
 
     fn mask(&self, text: &str) -> String {

@@ -37,7 +37,7 @@ const PROMISES: [(&str, &[&str]); 7] = [
 ];
 
 /// The fields in which APIs have the calls of tools.
-const CALL_FIELDS: [&str; 7] =
+pub(super) const CALL_FIELDS: [&str; 7] =
     ["tool", "tool_call", "tool_calls", "toolCall", "toolCalls", "function_call", "functionCall"];
 
 /// A server-sent event, or a line of JSON Lines.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue};
+use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue, LOCATION};
 use reqwest::{Method, RequestBuilder, Response, StatusCode};
 use tokio::time::{Instant, sleep};
 
@@ -38,7 +38,8 @@ pub(super) struct Line<'a> {
     grant: Mutex<Option<LoginGrant>>,
     cookies: Mutex<Cookies>,
     pub(super) counts: Mutex<RequestCounts>,
-    started: Instant,
+    /// When the time for `timeout` began.
+    started: Mutex<Instant>,
     /// The time that the turn has spent on refused requests.
     pub(super) delay: Mutex<Duration>,
     /// Where a probe keeps the last response.
@@ -56,10 +57,14 @@ impl<'a> Line<'a> {
             grant: Mutex::default(),
             cookies: Mutex::default(),
             counts: Mutex::new(RequestCounts { is_postponed: false, is_undelivered: false, ..counts }),
-            started: Instant::now(),
+            started: Mutex::new(Instant::now()),
             delay: Mutex::default(),
             recording: None,
         })
+    }
+
+    pub(super) fn restart_timeout(&self) {
+        *self.started.lock() = Instant::now();
     }
 
     pub(super) fn is_probe(&self) -> bool {
@@ -112,8 +117,8 @@ impl<'a> Line<'a> {
         let expired = self.grant.lock().take();
         match self.endpoint.settings.login.grant(self, expired.as_ref()).await.transpose() {
             Ok(grant) => {
-                if let Some(LoginGrant::Cookies(cookies)) = grant.clone() {
-                    self.cookies.lock().extend(cookies);
+                if let Some(grant) = &grant {
+                    self.cookies.lock().extend(grant.cookies.clone());
                 }
                 *self.grant.lock() = grant;
                 Ok(())
@@ -131,9 +136,22 @@ impl<'a> Line<'a> {
         }
     }
 
-    /// Follows no redirect, because a form login sets its cookie in the redirect response.
-    pub(super) async fn send_login(&self, request: &RequestBuilder) -> Result<Response, String> {
-        self.send_with_retries(request, Redirects::Returned).await
+    /// Follows only the redirects that repeat the request, because a form login sets its cookie in
+    /// any other redirect response.
+    pub(super) async fn send_login(&self, mut request: RequestBuilder) -> Result<Response, String> {
+        let mut visited = Vec::new();
+        loop {
+            let response = self.send_with_retries(&request, Redirects::Returned).await?;
+            let is_moved = matches!(response.status(), StatusCode::TEMPORARY_REDIRECT | StatusCode::PERMANENT_REDIRECT);
+            let location = response.headers().get(LOCATION).and_then(|location| location.to_str().ok());
+            let Some(location) = location.filter(|_| is_moved) else { return Ok(response) };
+            let (client, built) = request.build_split();
+            let mut built = built.map_err(|error| cause(&error))?;
+            let target = built.url().join(location).map_err(|error| format!("invalid redirect: {error}"))?;
+            visited.push(std::mem::replace(built.url_mut(), target));
+            http::check_redirect(&visited, built.url())?;
+            request = RequestBuilder::from_parts(client, built);
+        }
     }
 
     /// Sends a request, and repeats it after a new login if the agent denies it.
@@ -162,7 +180,7 @@ impl<'a> Line<'a> {
         match &*self.grant.lock() {
             None => 0,
             // Only a token shows that a guessed login works. Failed logins could lock the account.
-            Some(grant) if self.is_probe() => u32::from(is_unauthorized && matches!(grant, LoginGrant::Token(_))),
+            Some(grant) if self.is_probe() => u32::from(is_unauthorized && grant.token.is_some()),
             Some(_) if is_unauthorized => MAX_RENEWALS,
             Some(_) => u32::from(
                 response.status() == StatusCode::FORBIDDEN || self.endpoint.settings.login.is_login_page(response),
@@ -187,7 +205,7 @@ impl<'a> Line<'a> {
             self.counts.lock().refused += 1;
             let wait = wait_after(attempts, retry_after).ok_or_else(|| refusal(status))?;
             self.check_repeatable(response).await?;
-            if self.started.elapsed() + wait >= self.endpoint.settings.timeout {
+            if self.started.lock().elapsed() + wait >= self.endpoint.settings.timeout {
                 self.counts.lock().is_postponed = true;
                 return Err(format!("HTTP status {status}; the wait for a retry exceeds `timeout`"));
             }
@@ -225,11 +243,11 @@ impl<'a> Line<'a> {
 
     async fn send_once(&self, request: RequestBuilder, redirects: Redirects) -> Result<Response, String> {
         let mut request = request.build().map_err(|error| cause(&error))?;
-        if let Some(LoginGrant::Token(token)) = &*self.grant.lock() {
+        if let Some(LoginGrant { token: Some(token), .. }) = &*self.grant.lock() {
             request.headers_mut().insert(AUTHORIZATION, token.clone());
         }
         self.cookies.lock().add_to(request.headers_mut());
-        let response = self.endpoint.execute(self.server, request, redirects, &self.fault).await?;
+        let response = self.endpoint.execute_with_host(self.server, request, redirects, &self.fault).await?;
         self.cookies.lock().store(response.headers());
         Ok(response)
     }
@@ -240,6 +258,9 @@ pub(super) fn refusal(status: StatusCode) -> String {
     let advice = match status.as_u16() {
         400 | 422 => "; check that the message has the form that the agent expects",
         401 | 403 => "; check the credential",
+        421 => {
+            "; the app refuses the `Host` header, so set one in its readiness probe, or `header.Host` in the tests' Secret"
+        }
         200 | 404 | 405 => "; check the protocol and the path",
         _ => "",
     };

@@ -1,5 +1,6 @@
 //! Gets and renews the token or the cookie that an agent requires.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -7,6 +8,8 @@ use parking_lot::Mutex;
 use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderValue, LOCATION};
 use reqwest::{Client, Response, StatusCode};
 use serde_json::Value;
+use sha2::{Digest as _, Sha256};
+use tokio::time::Instant;
 use url::form_urlencoded;
 
 use super::cookies::Cookies;
@@ -21,6 +24,12 @@ use crate::measure::{Credentials, HttpMetricSource};
 pub(super) const AT_LOGIN_PAGE: &str = "redirected to the login page; check the username and the password";
 
 const OAUTH_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A token must outlast the request that carries it.
+const EXPIRY_MARGIN: Duration = Duration::from_secs(60);
+
+/// The longest time for which a token is reused, whatever its `expires_in` says.
+const MAX_TOKEN_AGE: Duration = Duration::from_secs(24 * 3600);
 
 /// Shorter cookies have preferences, such as a language.
 const SHORTEST_SESSION_COOKIE: usize = 8;
@@ -40,16 +49,48 @@ pub(crate) struct AgentLogin {
     credentials: Arc<Credentials>,
     request: Option<LoginRequest>,
     client: Arc<HttpClient>,
+    tokens: Arc<OAuthTokens>,
     /// The tokens and cookies so far, which an agent may repeat.
     issued: Mutex<Vec<String>>,
 }
 
 /// What a login has returned.
 #[derive(Clone, PartialEq)]
-pub(super) enum LoginGrant {
-    /// The header `Authorization`.
-    Token(HeaderValue),
-    Cookies(Cookies),
+pub(super) struct LoginGrant {
+    /// The header `Authorization`. An app can require its cookies too.
+    pub(super) token: Option<HeaderValue>,
+    pub(super) cookies: Cookies,
+}
+
+/// The OAuth tokens of all measurements until they expire, by a digest of their request. Identity
+/// providers limit the number of tokens, or charge for them.
+#[derive(Default)]
+pub(in crate::measure) struct OAuthTokens(Mutex<BTreeMap<[u8; 32], IssuedToken>>);
+
+struct IssuedToken {
+    token: Value,
+    expires_at: Instant,
+}
+
+impl OAuthTokens {
+    fn get(&self, oauth: &OAuthClient) -> Option<Value> {
+        let mut tokens = self.0.lock();
+        tokens.retain(|_, issued| issued.expires_at > Instant::now());
+        tokens.get(&Self::key(oauth)).map(|issued| issued.token.clone())
+    }
+
+    /// Keeps the token in a `response`, if that has `expires_in`. Some servers send it as a string.
+    fn store(&self, oauth: &OAuthClient, response: &Value) {
+        let written = &response["expires_in"];
+        let seconds = written.as_u64().or_else(|| written.as_str()?.parse().ok()).unwrap_or(0);
+        let lifetime = Duration::from_secs(seconds).min(MAX_TOKEN_AGE).saturating_sub(EXPIRY_MARGIN);
+        let issued = IssuedToken { token: response["access_token"].clone(), expires_at: Instant::now() + lifetime };
+        self.0.lock().insert(Self::key(oauth), issued);
+    }
+
+    fn key(OAuthClient { token_url, id, secret, parameters }: &OAuthClient) -> [u8; 32] {
+        Sha256::digest(format!("{token_url} {id:?} {secret:?} {parameters:?}")).into()
+    }
 }
 
 #[derive(Clone)]
@@ -81,7 +122,9 @@ impl AgentLogin {
             return Err("`login` needs a username and a password".to_owned());
         }
         let request = if credentials.has_account() { request.cloned() } else { None };
-        Ok(Arc::new(Self { credentials, request, client: Arc::clone(&source.client), issued: Mutex::default() }))
+        let client = Arc::clone(&source.client);
+        let tokens = Arc::clone(&source.oauth_tokens);
+        Ok(Arc::new(Self { credentials, request, client, tokens, issued: Mutex::default() }))
     }
 
     /// The headers of each request. With a login, only that request has the password.
@@ -114,14 +157,14 @@ impl AgentLogin {
         let is_reusable = match &*last {
             Some(Ok(grant)) if Some(grant) == expired => false,
             // Apps keep the history in a cookie's session, so each case needs its own.
-            Some(Ok(LoginGrant::Cookies(_))) => line.is_probe(),
+            Some(Ok(LoginGrant { token: None, .. })) => line.is_probe(),
             // Repeating a wrong password could lock the account.
-            Some(Ok(LoginGrant::Token(_)) | Err(LoginError::Refused(_))) => true,
+            Some(Ok(_) | Err(LoginError::Refused(_))) => true,
             Some(Err(LoginError::OfAgent(_) | LoginError::OfIdentityProvider(_))) | None => false,
         };
         if !is_reusable {
             *last = Some(match &self.credentials.oauth {
-                Some(client) => self.request_token(client).await.map_err(LoginError::OfIdentityProvider),
+                Some(client) => self.oauth_grant(client, expired).await.map_err(LoginError::OfIdentityProvider),
                 None => self.log_in(line, self.request.as_ref()?).await,
             });
         }
@@ -138,7 +181,7 @@ impl AgentLogin {
         if !login.request.uses(PASSWORD) {
             request = request.basic_auth(&account.username, Some(&account.password));
         }
-        line.send_login(&request).await
+        line.send_login(request).await
     }
 
     async fn log_in(&self, line: &Line<'_>, login: &LoginRequest) -> Result<LoginGrant, LoginError> {
@@ -164,11 +207,20 @@ impl AgentLogin {
                 let why = "the response sets no cookie; check the password, or set `tokenPath`";
                 return Err(LoginError::Refused(why.to_owned()));
             }
-            return Ok(LoginGrant::Cookies(cookies));
+            return Ok(LoginGrant { token: None, cookies });
         };
         let body = read(response).await?.json()?;
         let grant = json_path::select(&body, path)?.pop().and_then(|token| self.bearer(token));
+        let grant = grant.map(|grant| LoginGrant { cookies, ..grant });
         grant.ok_or_else(|| LoginError::Refused(format!("tokenPath {path:?} selects no token in the response")))
+    }
+
+    /// The last token, unless it has expired or the agent has refused it.
+    async fn oauth_grant(&self, oauth: &OAuthClient, refused: Option<&LoginGrant>) -> Result<LoginGrant, String> {
+        match self.tokens.get(oauth).and_then(|token| self.bearer(&token)) {
+            Some(grant) if Some(&grant) != refused => Ok(grant),
+            Some(_) | None => self.request_token(oauth).await,
+        }
     }
 
     /// The client credentials grant of OAuth 2.0.
@@ -189,6 +241,7 @@ impl AgentLogin {
             response = self.client.send(url, Some(&trust), OAUTH_TIMEOUT, in_body).await?;
         }
         let body = response.json().unwrap_or_default();
+        self.tokens.store(oauth, &body);
         self.bearer(&body["access_token"]).ok_or_else(|| {
             let code = OAUTH_ERRORS.iter().find(|code| body["error"] == **code).unwrap_or(&"no access token");
             format!("tokenUrl responds with HTTP status {}: {code}", response.status)
@@ -200,6 +253,6 @@ impl AgentLogin {
         self.issued.lock().push(token.to_owned());
         let mut header = HeaderValue::try_from(format!("Bearer {token}")).ok()?;
         header.set_sensitive(true);
-        Some(LoginGrant::Token(header))
+        Some(LoginGrant { token: Some(header), cookies: Cookies::default() })
     }
 }

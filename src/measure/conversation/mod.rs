@@ -4,10 +4,12 @@
 //! |---|---|
 //! | `batch`, `rounds` | chooses the cases of one measurement, and sums up their results |
 //! | `runner`, `case_error` | runs one case with the candidate, and a failed case also with stable |
+//! | `transcripts` | keeps the whole conversations of the cases with a miss |
 //! | `confirm` | runs each case with both versions, and repeats what differs |
 //! | `reachability` | tells an answer that the cluster has lost from a failure of the version |
 //! | `stable_check`, `suspects` | asks whether stable answers at all, and where it has given server errors |
-//! | `endpoint`, `line` | the addresses of an agent, and the requests of one conversation |
+//! | `address`, `endpoint`, `line` | the addresses of an agent, and the requests of one conversation |
+//! | `simulated_user` | writes the messages of a case with a `goal` |
 //! | `login`, `cookies` | authentication and sessions |
 //! | `probe`, `text_fields` | finds the answer in a response of an unknown shape |
 //! | `protocols` | the messages of each protocol, and how to add one |
@@ -22,6 +24,7 @@
 //! | `shared_answer` | recognizes the error message of an app |
 //! | `known_pairs` | tests the judge |
 
+mod address;
 mod batch;
 mod case_error;
 mod confirm;
@@ -32,6 +35,7 @@ mod pair_sums;
 mod rounds;
 mod endpoint;
 mod events;
+mod host;
 mod judge;
 mod judge_reply;
 mod line;
@@ -46,9 +50,11 @@ mod reasoning;
 mod response;
 mod runner;
 mod shared_answer;
+mod simulated_user;
 pub(super) mod stable_check;
 mod suspects;
 mod throttling;
+mod transcripts;
 mod unclear_text;
 mod unshown;
 
@@ -70,6 +76,7 @@ use crate::rollout::input::measurement::{ConversationPurpose, ConversationReques
 use crate::rollout::input::pod::is_unready;
 use crate::workload::{AgentSide, credential_secret, secret_key};
 
+pub(crate) use address::AgentAddress;
 pub use batch::FinishedConversations;
 use batch::cases_of;
 use batch::hold;
@@ -79,6 +86,7 @@ pub(crate) use events::CUT_OFF;
 pub(crate) use judge::{Judge, JudgeTask};
 pub(crate) use known_pairs::{QUALIFYING_CALLS, Qualifications};
 pub(crate) use login::AgentLogin;
+pub(super) use login::OAuthTokens;
 pub(crate) use pair_evidence::{CASES_PER_REFUSAL, MISSES_IF_DOWN, MissingEvidence, refusal_warning};
 pub(crate) use pair_sums::{sum_up_pairs, without_shared_errors};
 pub(crate) use pairs::{JudgedPair, PairwiseTask};
@@ -87,6 +95,7 @@ pub(crate) use probe::{ProbeResult, RawResponse};
 pub(crate) use reachability::{ServerWait, WatchedVersion};
 pub(crate) use rounds::CaseRounds;
 pub(crate) use runner::{CaseAttempt, CaseLog, CaseResult, CaseRunner, Comparison, TryKind};
+pub(crate) use simulated_user::CaseScript;
 pub(super) use throttling::RequestCounts;
 
 /// How many conversations of one namespace run at the same time. Each one needs a file descriptor.
@@ -103,7 +112,7 @@ const POD_RETRY: Duration = Duration::from_secs(5);
 /// Whether the history quotes the answers to failed cases. They can contain data from tools.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum FailedAnswers {
-    /// It has them, shortened.
+    /// It has them, within a limit.
     #[default]
     Quoted,
     /// It only names the case and the assertion.
@@ -268,7 +277,8 @@ async fn pods(
     let servers = ready.filter_map(|pod| {
         let address = facade_address(pod)?;
         let url = Url::parse(&format!("http://{address}{path}")).ok()?;
-        Some(AgentServer::new(url, ForwardedPort::of(source.forwarder.as_ref(), pod, address.port())).with_pod(pod))
+        let server = AgentServer::new(url, ForwardedPort::of(source.forwarder.as_ref(), pod, address.port()));
+        Some(server.with_pod(pod).with_hosts(pod, &request.service_hosts))
     });
     AgentEndpoint::of_pods(servers.collect(), settings.clone().with_pricing(request.pricing(side).ok()))
 }

@@ -2,7 +2,6 @@
 
 use super::case_error::{CaseError, CaseErrorCause, NEITHER_ANSWERS};
 use super::preference::{AnswerPair, MAX_PROMPT_BYTES, Preference};
-use super::runner::quote;
 use super::shared_answer::shared_answer;
 use super::{CaseAttempt, CaseResult, Judge};
 use crate::api::SuccessCondition;
@@ -11,6 +10,8 @@ use crate::api::analysis::pairwise::PairOutcome;
 use crate::api::analysis::pairwise::findings::{TieReason, VersionSizes};
 use crate::api::analysis::pairwise::settings::PairwiseSettings;
 use crate::rollout::state::cases::QuotedAnswers;
+use crate::rollout::state::excerpt::quote;
+use crate::rollout::state::transcript::PairVerdict;
 use crate::text::without_controls;
 
 /// What all cases of one comparison share.
@@ -59,8 +60,9 @@ pub(crate) struct JudgedPair {
     pub(super) judged_bytes: Option<usize>,
     pub(super) length: Option<VersionSizes>,
     pub(super) tokens: Option<VersionSizes>,
-    /// The first turn in which the answers differ.
+    /// Where the answers differ, and the beginning of the reason.
     pub(crate) quoted: QuotedAnswers,
+    whole_reason: String,
 }
 
 impl JudgedPair {
@@ -76,7 +78,7 @@ impl JudgedPair {
         let differs = candidate
             .iter()
             .zip(stable)
-            .position(|(one, other)| one.text.trim() != other.text.trim() || one.tool_calls != other.tool_calls);
+            .any(|(one, other)| one.text.trim() != other.text.trim() || one.tool_calls != other.tool_calls);
         let failure = result.candidate.failure.as_ref().map(|failure| failure.what.as_str());
         let mut pair = match (candidate, stable) {
             ([], []) if case.is_required => Self::left_out(case, PairBasis::NotJudged, NEITHER_ANSWERS),
@@ -91,7 +93,7 @@ impl JudgedPair {
                 let why = of_stable.as_ref().err().map_or("empty answer", String::as_str);
                 Self::new(case, PairBasis::Forfeit, &Preference::new(PairOutcome::Win, format!("stable: {why}")))
             }
-            _ if differs.is_none() => Self::new(case, PairBasis::Answers, &Preference::tie(TieReason::Identical)),
+            _ if !differs => Self::new(case, PairBasis::Answers, &Preference::tie(TieReason::Identical)),
             _ => {
                 let messages = &Vec::from_iter(case.turns.iter().map(|turn| turn.message.as_str()));
                 let purpose = &task.settings.purpose;
@@ -109,10 +111,7 @@ impl JudgedPair {
         }
         pair.length = sizes(candidate, stable, |answer| Some(answer.text.chars().count() as u64));
         pair.tokens = sizes(candidate, stable, |answer| answer.tokens.input?.checked_add(answer.tokens.output?));
-        let turn = differs.unwrap_or(0);
-        pair.quoted.message = quote(&case.turns[turn].message);
-        pair.quoted.candidate = candidate.get(turn).map(|answer| quote(&answer.text));
-        pair.quoted.stable = stable.get(turn).map(|answer| quote(&answer.text));
+        pair.quoted = QuotedAnswers { judge: pair.quoted.judge, ..result.transcript(case).quoted() };
         Ok(pair)
     }
 
@@ -159,11 +158,17 @@ impl JudgedPair {
             length: None,
             tokens: None,
             quoted: QuotedAnswers { message: String::new(), candidate: None, stable: None, judge },
+            whole_reason: preference.reason.clone(),
         }
     }
 
     pub(crate) fn reason(&self) -> &str {
         self.quoted.judge.as_deref().unwrap_or_default()
+    }
+
+    /// `None`: it was left out.
+    pub(crate) fn verdict(&self) -> Option<PairVerdict> {
+        (!self.is_left_out()).then(|| PairVerdict { outcome: self.outcome, reason: self.whole_reason.clone() })
     }
 
     /// Whether it is no win, loss or tie.

@@ -7,7 +7,6 @@ use super::judge::{Judge, JudgeTask};
 use crate::api::analysis::conversation::Answer;
 use crate::api::analysis::pairwise::PairOutcome;
 use crate::api::analysis::pairwise::findings::TieReason;
-use crate::text::shorten;
 
 const INSTRUCTIONS: &str = "You compare two versions of an AI agent, A and B. The user's message is JSON with the turns \
     of one conversation: each has the message to the agent, the answers of A and B, and any tools that they called. \
@@ -22,9 +21,6 @@ const INSTRUCTIONS: &str = "You compare two versions of an AI agent, A and B. Th
 
 /// The size of an agent's prompt that a judge gets. Each call has it.
 pub(crate) const MAX_PROMPT_BYTES: usize = 64 * 1024;
-
-/// The tool calls of one answer must not crowd out its text.
-const MAX_CALLS_CHARS: usize = 4000;
 
 /// Two conversations with the same messages.
 #[derive(Clone, Copy)]
@@ -74,20 +70,12 @@ impl AnswerPair<'_> {
         for ((message, a), b) in self.messages.iter().zip(self.candidate).zip(self.stable) {
             let mut turn = json!({"message": message, "replies": {"A": a.text, "B": b.text}});
             if !a.tool_calls.is_empty() || !b.tool_calls.is_empty() {
-                turn["toolCalls"] = json!({"A": calls_of(a), "B": calls_of(b)});
+                turn["toolCalls"] = json!({"A": a.calls_as_text(), "B": b.calls_as_text()});
             }
             turns.push(turn);
         }
         json!({"turns": turns})
     }
-}
-
-fn calls_of(answer: &Answer) -> String {
-    let calls = answer
-        .tool_calls
-        .iter()
-        .map(|call| format!("{}({})", call.name, call.arguments.as_ref().map(Value::to_string).unwrap_or_default()));
-    shorten(&Vec::from_iter(calls).join(", "), MAX_CALLS_CHARS)
 }
 
 impl Judge<'_> {

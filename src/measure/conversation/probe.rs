@@ -5,16 +5,18 @@ use reqwest::header::{CONTENT_TYPE, HeaderMap, SET_COOKIE};
 use reqwest::{Response, StatusCode};
 use serde_json::Value;
 use tokio::time::timeout;
+use uuid::Uuid;
 
 use super::endpoint::{AgentEndpoint, Respondent as _};
 use super::line::Line;
 use super::protocols::selection::SelectedAnswer;
 use super::protocols::tool_calls::CallCounts;
 use super::response::AgentResponse;
-use super::text_fields::{answer_in_body, paths_in_event};
+use super::simulated_user::CaseScript;
+use super::text_fields::{answer_in_body, path_of_marked_delta, paths_in_event};
 use super::throttling::RequestCounts;
-use crate::api::analysis::conversation::TestTurn;
 use crate::api::analysis::conversation::http_api::{HttpApi, names_stream};
+use crate::api::analysis::conversation::{Answer, TestTurn};
 use crate::measure::client::cause;
 
 /// Enough for the OpenAPI document of a gateway.
@@ -60,14 +62,14 @@ impl AgentEndpoint {
     }
 
     /// Runs a conversation in which each message must get an answer. The error is masked.
-    pub(crate) async fn last_answer(&self, id: &str, messages: &[String]) -> Result<String, String> {
-        let turns = Vec::from_iter(messages.iter().map(|message| TestTurn::saying(message)));
-        let answers = self.converse(id, &turns, &mut RequestCounts::default()).await;
-        let mut answers = answers.map_err(|why| self.mask(&why))?;
+    pub(crate) async fn all_answers(&self, turns: &[TestTurn]) -> Result<Vec<Answer>, String> {
+        let id = format!("{PROBE_ID}-{}", Uuid::new_v4());
+        let answers = self.converse(&id, CaseScript::Turns(turns), &mut RequestCounts::default()).await;
+        let answers = answers.map_err(|why| self.mask(&why))?;
         if answers.iter().any(|answer| answer.text.trim().is_empty()) {
             return Err("empty answer".to_owned());
         }
-        Ok(answers.pop().unwrap_or_default().text)
+        Ok(answers)
     }
 
     /// Sends only the login request. The response has credentials, so it must not be shown.
@@ -144,12 +146,18 @@ impl RawResponse {
             }
         };
         let mut paths = Vec::new();
+        let mut of_deltas = None;
         while let Some(event) = events.next().await? {
+            of_deltas = of_deltas.or_else(|| path_of_marked_delta(&event));
             for path in paths_in_event(&event) {
                 if paths.len() < MAX_PATHS && !paths.contains(&path) {
                     paths.push(path);
                 }
             }
+        }
+        if of_deltas.is_some() {
+            let with_path = HttpApi { answer_path: of_deltas, ..api.clone() };
+            return Ok(LocatedAnswer { text: self.answer(&with_path).await?, path: with_path.answer_path });
         }
         if paths.is_empty() {
             return Err(unknown.to_owned());

@@ -18,8 +18,9 @@ use tokio::time::sleep;
 
 use super::endpoint::{AgentEndpoint, AgentServer, Respondent};
 use super::line::Line;
+use super::simulated_user::CaseScript;
 use super::throttling::{LastResponse, RequestCounts};
-use crate::api::analysis::conversation::{Answer, TestTurn};
+use crate::api::analysis::conversation::Answer;
 use crate::measure::MeasurementAccess;
 use crate::measure::port_forward::ConnectionFault;
 use crate::object::Object;
@@ -130,10 +131,19 @@ impl<'a> WatchedVersion<'a> {
 
 #[async_trait]
 impl Respondent for WatchedVersion<'_> {
-    async fn converse(&self, id: &str, turns: &[TestTurn], counts: &mut RequestCounts) -> Result<Vec<Answer>, String> {
+    async fn converse(
+        &self,
+        id: &str,
+        script: CaseScript<'_>,
+        counts: &mut RequestCounts,
+    ) -> Result<Vec<Answer>, String> {
         let before = *counts;
         let line = Line::new(self.endpoint, id, before)?;
-        let answers = self.endpoint.converse_on(&line, turns, counts).await;
+        let answers = self.endpoint.converse_on(&line, script, counts).await;
+        // The simulated user or an identity provider has failed, perhaps before any connection.
+        if counts.is_undelivered && counts.accepted == before.accepted && line.fault.lock().is_none() {
+            return answers;
+        }
         if counts.accepted > before.accepted {
             // An earlier turn has reached the server, whatever has happened to the last one.
             self.waits_for(line.server, None);

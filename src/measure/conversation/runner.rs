@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use super::case_error::{CaseError, NEITHER_ANSWERS};
 use super::pairs::PairBasis;
 use super::reachability::ListenerLog;
+use super::simulated_user::CaseScript;
 use super::suspects::ReplyLog;
 use super::throttling::{LastResponse, RefusalLog, RequestCounts, UNASKED_RETRY};
 use super::unclear_text::{EMPTY_ANSWER, NO_TEXT_FOUND, WRONG_TEXT, would_pass_on_data};
@@ -16,12 +17,9 @@ use super::{CUT_OFF, FailedAnswers, Judge, JudgedPair, MAX_PROMPT_BYTES, Pairwis
 use crate::api::analysis::conversation::http_template::strings_mut;
 use crate::api::analysis::conversation::{Answer, Grade, TestCase};
 use crate::rollout::input::measurement::ConversationRequest;
-use crate::rollout::state::cases::{FailedCase, QuotedAnswers, StableResult};
+use crate::rollout::state::cases::{FailedCase, StableResult};
 use crate::text::{one_line, shorten, without_controls};
 use crate::workload::AgentSide;
-
-/// How many characters of a message, an answer and a reason the history has.
-const MAX_QUOTED: usize = 500;
 
 /// How many characters of an error the name of a failure has.
 const MAX_FAILURE: usize = 160;
@@ -316,7 +314,7 @@ impl CaseRunner<'_> {
         let is_needed = log.refusals.get(id, AgentSide::Stable).is_none() && log.refusals.needs_stable();
         if let Some(stable) = self.stable.filter(|_| is_needed) {
             // The log has all that matters.
-            let _ = converse((stable, AgentSide::Stable), id, case, log).await;
+            let _ = self.converse((stable, AgentSide::Stable), id, case, log).await;
         }
     }
 
@@ -331,7 +329,7 @@ impl CaseRunner<'_> {
         let mut transcript = match known {
             Some(transcript) => transcript,
             None => {
-                let answers = converse((agent, side), id, case, log).await.map_err(AttemptError::Agent)?;
+                let answers = self.converse((agent, side), id, case, log).await.map_err(AttemptError::Agent)?;
                 Transcript { answers, grades: Vec::new() }
             }
         };
@@ -353,6 +351,20 @@ impl CaseRunner<'_> {
         Ok(CaseAttempt { answers, failure: failure.map_err(AttemptError::Grading)?, unshown, may_be_misread })
     }
 
+    async fn converse(
+        &self,
+        (agent, side): (&dyn Respondent, AgentSide),
+        id: &str,
+        case: &TestCase,
+        log: &CaseLog,
+    ) -> Result<Vec<Answer>, String> {
+        let mut counts = log.refusals.get(id, side).unwrap_or_default();
+        let answers = agent.converse(&conversation_name(id, side), CaseScript::of(case, self.judge), &mut counts).await;
+        log.refusals.set(id, side, counts);
+        log.replies.add(case, side, answers.as_deref().ok(), counts);
+        answers
+    }
+
     /// Grades the turns up to the first one that fails.
     async fn grade(
         &self,
@@ -371,16 +383,17 @@ impl CaseRunner<'_> {
             }
             for assertion in turn.assertions.iter().skip(grades.len() - first) {
                 let judgement = match assertion.rubric().zip(self.judge) {
-                    Some((rubric, judge)) => {
-                        Some(judge.ask(rubric, &case.turns, &masked(agent, &answers[..=index])).await?)
-                    }
+                    Some((rubric, judge)) => Some(judge.ask(rubric, case, &masked(agent, &answers[..=index])).await?),
                     None => None,
                 };
                 grades.push(assertion.grade(answer, judgement)?);
             }
             let of_turn = &grades[first..first + turn.assertions.len()];
             if let Some(failed) = turn.failed_assertion(of_turn) {
-                return failure(agent.mask(&turn.assertions[failed].failure(answer)), of_turn[failed].reason.clone());
+                return failure(
+                    agent.mask(&case.failure(&turn.assertions[failed], answer)),
+                    of_turn[failed].reason.clone(),
+                );
             }
             first += turn.assertions.len();
         }
@@ -425,19 +438,6 @@ fn reject_cut_off_streams(
     }
 }
 
-async fn converse(
-    (agent, side): (&dyn Respondent, AgentSide),
-    id: &str,
-    case: &TestCase,
-    log: &CaseLog,
-) -> Result<Vec<Answer>, String> {
-    let mut counts = log.refusals.get(id, side).unwrap_or_default();
-    let answers = agent.converse(&conversation_name(id, side), &case.turns, &mut counts).await;
-    log.refusals.set(id, side, counts);
-    log.replies.add(case, side, answers.as_deref().ok(), counts);
-    answers
-}
-
 fn conversation_name(id: &str, side: AgentSide) -> String {
     if side == AgentSide::Stable { format!("{id}-{}", side.label()) } else { id.to_owned() }
 }
@@ -445,11 +445,6 @@ fn conversation_name(id: &str, side: AgentSide) -> String {
 /// An error as the state has it.
 pub(super) fn failure_name(why: &str) -> String {
     shorten(&without_controls(&one_line(why)), MAX_FAILURE)
-}
-
-/// A text as the history has it.
-pub(super) fn quote(text: &str) -> String {
-    shorten(&without_controls(&one_line(text)), MAX_QUOTED)
 }
 
 /// The answers as reports and the judge get them.
@@ -510,9 +505,8 @@ impl CaseResult {
 
     /// What the state and the history say about a failure. `None`: the candidate has passed.
     pub(super) fn failed_case(&self, case: &TestCase, answers: FailedAnswers) -> Option<FailedCase> {
-        let TurnFailure { turn, what, reason } = self.candidate.failure.as_ref()?;
+        let TurnFailure { what, .. } = self.candidate.failure.as_ref()?;
         let stable = self.stable.as_ref().and_then(|stable| stable.as_ref().ok());
-        let answer = |attempt: &CaseAttempt| attempt.answers.get(*turn).map(|answer| quote(&answer.text));
         Some(FailedCase {
             case: without_controls(&case.name),
             assertion: without_controls(what),
@@ -521,12 +515,7 @@ impl CaseResult {
                 Some(_) => StableResult::Failed,
                 None => StableResult::Unknown,
             },
-            answers: (answers == FailedAnswers::Quoted).then(|| QuotedAnswers {
-                message: quote(&case.turns[*turn].message),
-                candidate: answer(&self.candidate),
-                stable: stable.and_then(answer),
-                judge: reason.as_deref().map(quote),
-            }),
+            answers: (answers == FailedAnswers::Quoted).then(|| self.transcript(case).quoted()),
         })
     }
 }

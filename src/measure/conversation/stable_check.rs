@@ -1,12 +1,14 @@
 //! Finds out whether stable answers at all, and in a suspect case. No answer is graded.
 
+use std::slice;
+
 use futures::future::join_all;
 
-use super::Respondent;
 use super::batch::cases_of;
 use super::runner::failure_name;
 use super::throttling::{LastResponse, RequestCounts, names_rate_limit};
 use super::unclear_text::EMPTY_ANSWER;
+use super::{CaseScript, Respondent};
 use crate::api::analysis::conversation::{TestCase, TestTurn, TextReading};
 use crate::ids::MetricValue;
 use crate::measure::Observation;
@@ -38,8 +40,8 @@ impl MissingAnswer {
     }
 }
 
-/// Sends the first message of some cases to stable. If it answers none, the candidate gets them
-/// too.
+/// Sends `checkMessage`, or the first message of some cases, to stable. If it answers none, the
+/// candidate gets them too.
 pub(super) async fn ask(
     stable: &dyn Respondent,
     candidate: Option<&dyn Respondent>,
@@ -51,9 +53,13 @@ pub(super) async fn ask(
     let suspect = request.suspect.as_ref();
     let has_name = |case: &TestCase, name: Option<&String>| name == Some(&without_controls(&case.name));
     let mut cases = cases_of(request)?;
-    cases.retain(TestCase::may_repeat);
+    cases.retain(TestCase::may_check_stable);
     cases.sort_by_key(|case| !has_name(case, suspect.and_then(|suspect| suspect.control.as_ref())));
-    let questions = Vec::from_iter(cases.iter().map(first_turn).cycle().take(messages));
+    let own = request.query.check_message.as_deref().map(TestTurn::saying);
+    let questions = match &own {
+        Some(turn) => vec![slice::from_ref(turn); messages],
+        None => cases.iter().map(first_turn).cycle().take(messages).collect(),
+    };
     let general = reply(stable, candidate, &questions, request.purpose, id).await;
 
     let suspect = cases.iter().find(|case| has_name(case, suspect.map(|suspect| &suspect.name)));
@@ -130,7 +136,7 @@ async fn reply(
 
 async fn missing_answer(agent: &dyn Respondent, id: String, turns: &[TestTurn]) -> Option<MissingAnswer> {
     let mut counts = RequestCounts::default();
-    let answer = match agent.converse(&id, turns, &mut counts).await {
+    let answer = match agent.converse(&id, CaseScript::Turns(turns), &mut counts).await {
         Ok(mut answers) => answers.pop().unwrap_or_default(),
         Err(why) => {
             let is_undelivered = counts.is_undelivered;

@@ -36,7 +36,7 @@ impl VersionReplies {
 impl ReplyLog {
     /// `answers` is `None` after an error.
     pub(super) fn add(&self, case: &TestCase, side: AgentSide, answers: Option<&[Answer]>, counts: RequestCounts) {
-        if !case.may_repeat() || counts.is_undelivered {
+        if !case.may_check_stable() || counts.is_undelivered {
             return;
         }
         let mut cases = self.0.lock();

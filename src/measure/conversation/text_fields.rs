@@ -188,6 +188,12 @@ pub(super) fn paths_in_event(event: &StreamEvent) -> Vec<String> {
     paths
 }
 
+/// `answerPath` for a stream in which only `delta: true` tells the pieces from the whole text.
+pub(super) fn path_of_marked_delta(event: &StreamEvent) -> Option<String> {
+    let piece = usual_piece(event).filter(|_| event.data["delta"] == true && !event.is_hidden())?;
+    Some(format!("{{[?(@.delta==true)]{}}}", piece.path))
+}
+
 /// The answer in a response `body`, which may also repeat the `message`.
 pub(super) fn answer_in_body(body: &Value, message: &str) -> Option<TextField> {
     let mut fields = answer_fields(body);

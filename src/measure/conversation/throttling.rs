@@ -57,7 +57,8 @@ pub(crate) struct RequestCounts {
     pub(super) refused: u32,
     /// Whether the last attempt had no time left to repeat a request.
     pub(super) is_postponed: bool,
-    /// Whether the cluster, an identity provider or a limit on logins has stopped the last attempt.
+    /// Whether the cluster, an identity provider, a limit on logins or the model of a simulated
+    /// user has stopped the last attempt.
     pub(super) is_undelivered: bool,
     /// Whether a request was repeated after a 503 without `Retry-After`.
     pub(super) has_unasked_retry: bool,

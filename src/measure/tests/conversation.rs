@@ -18,6 +18,7 @@ use crate::api::MetricQuery;
 use crate::api::analysis::RolloutAnalysis;
 use crate::api::analysis::conversation::ChatProtocol;
 use crate::ids::{AgentKey, RolloutId};
+use crate::measure::conversation::OAuthTokens;
 use crate::measure::port_forward::PortForwarder;
 use crate::measure::{
     Credentials, FailedAnswers, FinishedConversations, MeasurementAccess, MetricSource, Observation, SessionApi,
@@ -44,6 +45,7 @@ pub(super) struct Agent {
     pub(super) later_patch: Arc<Mutex<Option<Value>>>,
     /// The keys of each Secret that are for the agent.
     pub(super) credentials: Vec<(&'static str, String)>,
+    pub(super) oauth_tokens: Arc<OAuthTokens>,
     finished: FinishedConversations,
 }
 
@@ -100,12 +102,14 @@ impl Agent {
         Self {
             urls: [candidate, stable].map(str::to_owned),
             request: ConversationRequest {
+                service_hosts: Vec::new(),
                 suspect: None,
                 agent,
                 query,
                 protocol,
                 config_map: None,
                 judge: None,
+                waived_cases: std::collections::BTreeSet::new(),
                 draws: None,
                 verdict: None,
                 overdue_before: None,
@@ -121,6 +125,7 @@ impl Agent {
             credentials: vec![("token", "hush-token".to_owned())],
             pod_patch: json!({}),
             later_patch: Arc::default(),
+            oauth_tokens: Arc::default(),
             finished: FinishedConversations::default(),
         }
     }
@@ -145,6 +150,7 @@ impl Agent {
         };
         let mut source = source().with_answers(self.answers);
         source.forwarder.clone_from(&self.forwarder);
+        source.oauth_tokens = Arc::clone(&self.oauth_tokens);
         source.observe(&request, self).await
     }
 
@@ -175,7 +181,7 @@ async fn a_failed_case_is_put_to_stable_and_has_both_answers() {
     let cases = Agent::new(&candidate.url, &stable.url, &fields).measure().await.unwrap();
     let answers = json!({"message": "money", "candidate": "Now, with ***", "stable": "In 5 Days"});
     let failed = json!({"case": "refund", "assertion": "icontains \"5 days\"", "stable": "passed", "answers": answers});
-    assert_eq!(json!(cases), json!({"total": 2, "passed": 1, "failed": [failed]}));
+    assert_eq!(json!(cases), json!({"total": 2, "passed": 1, "failed": [failed], "waivable": ["refund"]}));
     assert_eq!((candidate.requests().len(), stable.requests().len()), (3, 1));
     for request in candidate.requests().into_iter().chain(stable.requests()) {
         let marks = ["POST /v1/chat/completions ", "x-omnia-variant: test\r", "x-serin-test: r1-", "Bearer hush-token"];
@@ -189,6 +195,9 @@ async fn a_failed_case_is_put_to_stable_and_has_both_answers() {
     let failed = agent.measure().await.unwrap().failed.remove(0);
     assert_eq!(failed.to_string(), "case \"refund\" failed: icontains \"5 days\" (stable fails too)");
     assert_eq!(failed.answers, None);
+    assert_eq!(agent.observe().await.unwrap().details.transcripts, []);
+    agent.answers = FailedAnswers::Quoted;
+    assert_eq!(agent.observe().await.unwrap().details.transcripts[0].name, "refund");
 }
 
 #[tokio::test]

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use serde_json::json;
 
-use super::conversation::Agent;
+use super::conversation::{Agent, completion};
 use super::protocols::ok;
 use super::{Reply, TestServer, json_response, response};
 
@@ -138,5 +138,54 @@ async fn a_denied_request_is_not_repeated_if_a_tool_may_have_run() {
         let cases = agent(&candidate, &app(9).await, TOKEN_LOGIN, "Hi").measure().await.unwrap();
         assert!(cases.failed[0].assertion.contains("a tool may have run"), "{cases:?}");
         assert_eq!(candidate.requests().len(), 4, "one login, and one request for each case");
+    }
+}
+
+#[tokio::test]
+async fn each_case_gets_the_token_and_the_cookie_of_a_login_that_has_moved() {
+    let server = TestServer::start(None, |request| {
+        if request.starts_with("POST /login ") {
+            json_response("307 Temporary Redirect\r\nlocation: /login/", &json!({}))
+        } else if request.starts_with("POST /login/ ") && request.contains("hush-password") {
+            json_response("200 OK\r\nset-cookie: s=hush-cookie", &json!({"access_token": "hush-grant"}))
+        } else if request.contains("Bearer hush-grant") && request.contains("s=hush-cookie") {
+            completion("Hi")
+        } else {
+            json_response("403 Forbidden", &json!({}))
+        }
+    })
+    .await;
+    assert_eq!(agent(&server, &server, TOKEN_LOGIN, "Hi").measure().await.unwrap().passed, 3);
+    assert_eq!(logins(&server).len(), 2);
+}
+
+#[tokio::test]
+async fn a_password_follows_no_redirect_to_another_server() {
+    let other = app(9).await;
+    let moved = format!("308 Permanent Redirect\r\nlocation: {}/login", other.url);
+    let server = TestServer::always(json_response(&moved, &json!({}))).await;
+    let error = agent(&server, &server, TOKEN_LOGIN, "Hi").measure().await.unwrap_err();
+    assert!(error.contains("redirected to another server") && other.requests().is_empty(), "{error}");
+}
+
+#[tokio::test]
+async fn measurements_share_an_oauth_token_until_it_expires_or_is_refused() {
+    for (expires_in, accepted, expected) in [(86400, 1, 1), (86400, 2, 2), (30, 1, 2)] {
+        let issued = AtomicUsize::new(0);
+        let provider = TestServer::start(None, move |_| {
+            let number = issued.fetch_add(1, Ordering::SeqCst) + 1;
+            ok(json!({"access_token": format!("hush-{number}"), "expires_in": expires_in}))
+        })
+        .await;
+        let server = TestServer::start(None, move |request| match request.contains("hush-1") && accepted > 1 {
+            true => json_response("401 Unauthorized", &json!({})),
+            false => completion("Hi"),
+        })
+        .await;
+        let first = with_oauth(agent(&server, &server, "", "Hi"), &provider);
+        let mut second = with_oauth(agent(&server, &server, "", "Hi"), &provider);
+        second.oauth_tokens = first.oauth_tokens.clone();
+        assert_eq!(first.measure().await.unwrap().passed + second.measure().await.unwrap().passed, 6);
+        assert_eq!(provider.requests().len(), expected, "{expires_in}, {accepted}");
     }
 }

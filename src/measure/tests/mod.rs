@@ -3,6 +3,7 @@ mod confirm;
 mod conversation;
 mod reachability;
 mod live_scores;
+mod host;
 mod login;
 mod pair_evidence;
 mod pairwise;

@@ -49,6 +49,7 @@ fn model(request: &str) -> Reply {
 async fn each_test_gets_the_verdict_of_promptfoo_or_is_refused() {
     let (server, source) = (TestServer::start(None, model).await, source());
     let query = ConversationQuery {
+        check_message: None,
         pairwise: None,
         confirm: None,
         tests: TestSource::ConfigMap { name: "tests".to_owned(), key: "a.yaml".to_owned() },

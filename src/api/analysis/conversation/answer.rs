@@ -1,10 +1,13 @@
 //! What an agent has said and done in one turn.
 
+use std::fmt;
 use std::time::Duration;
 
+use serde::Serialize;
 use serde_json::Value;
 
 use crate::object::non_null;
+use crate::text::shorten;
 
 /// The tags within which models write their reasoning.
 pub(crate) const REASONING_TAGS: [&str; 4] = ["think", "thinking", "thought", "reasoning"];
@@ -20,6 +23,8 @@ pub(crate) struct Answer {
     pub(crate) latency: Duration,
     /// The tools that the agent has called, in order. Empty if the protocol does not show them.
     pub(crate) tool_calls: Vec<ToolCall>,
+    /// The `toolCallsPath` that would select calls in the response, if the turn searches for one.
+    pub(crate) path_of_calls: Option<String>,
     pub(crate) tokens: TokenCounts,
     /// What the tokens cost. `None` without their counts or their prices.
     pub(crate) cost: Option<f64>,
@@ -64,11 +69,18 @@ pub(crate) struct TokenCounts {
 }
 
 /// One call of a tool.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize)]
 pub(crate) struct ToolCall {
     pub(crate) name: String,
     /// `None`: the response does not show them.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) arguments: Option<Value>,
+}
+
+impl fmt::Display for ToolCall {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}({})", self.name, self.arguments.as_ref().map(Value::to_string).unwrap_or_default())
+    }
 }
 
 /// Where APIs have the name of a tool, and its arguments.
@@ -89,6 +101,16 @@ impl ToolCall {
 
     pub(crate) fn arguments_in(call: &Value) -> Option<&Value> {
         ARGUMENT_FIELDS.iter().find_map(|field| non_null(call, field))
+    }
+}
+
+impl Answer {
+    /// The tool calls with their arguments, as a judge reads them.
+    pub(crate) fn calls_as_text(&self) -> String {
+        /// The calls of one answer must not crowd out its text.
+        const MAX_CHARS: usize = 4000;
+        let calls = self.tool_calls.iter().map(ToolCall::to_string);
+        shorten(&Vec::from_iter(calls).join(", "), MAX_CHARS)
     }
 }
 

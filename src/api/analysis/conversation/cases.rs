@@ -1,19 +1,22 @@
-//! Reads tests. A test has `turns`, or it is one of promptfoo: `vars` fill the `prompts` of its
-//! file, and tests with the same `metadata.conversationId` are the turns of one case.
+//! Reads tests. A test has `turns` or a `goal`, or it is one of promptfoo: `vars` fill the
+//! `prompts` of its file, and tests with the same `metadata.conversationId` are the turns of one
+//! case.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use super::assertion::{Assertion, Grade, read_transform};
+use super::assertion::{Assertion, read_transform};
+use super::case::{TestCase, TestTurn};
 use super::field::{MAX_QUOTED, TestField, TestsError};
+use super::goal::UserGoal;
 use super::variables::{TestVariables, within_limit};
-use super::{Answer, ConversationQuery, REASONING_TAGS, file_options};
+use super::{REASONING_TAGS, file_options};
 use crate::text::{one_line, shorten};
 
 // Each message and each rubric costs money.
-const MAX_CASES: usize = 500;
-const MAX_TURNS: usize = 20;
+pub(crate) const MAX_CASES: usize = 500;
+pub(super) const MAX_TURNS: usize = 20;
 pub(crate) const MAX_ALL_TURNS: usize = 2000;
 const MAX_ASSERTIONS: usize = 20;
 const MAX_ALL_ASSERTIONS: usize = 5000;
@@ -48,120 +51,11 @@ const FILE_FIELDS: [&str; 19] = [
     "$schema",
 ];
 
-const TEST_FIELDS: [&str; 8] =
-    ["description", "vars", "assert", "threshold", "options", "metadata", "required", "confirm"];
+/// The fields of a test in any form.
+const CASE_FIELDS: [&str; 6] = ["description", "metadata", "required", "confirm", "rule", "request"];
 
-/// One conversation with a new session.
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct TestCase {
-    /// One line that no other case has.
-    pub(crate) name: String,
-    pub(crate) turns: Vec<TestTurn>,
-    /// Whether its failure fails the metric, whatever the other cases do.
-    pub(crate) is_required: bool,
-    /// `confirm` of the case.
-    confirm: Option<bool>,
-    /// The variable or metadata `kind`, by which losses are counted.
-    pub(crate) kind: Option<String>,
-    /// The warning if no turn has an assertion, at the first test of the case.
-    unchecked: TestsError,
-}
-
-/// A message, and what its answer has to meet.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct TestTurn {
-    pub(crate) message: String,
-    pub(crate) assertions: Vec<Assertion>,
-    /// If set, the mean of the scores by weight decides.
-    threshold: Option<f64>,
-    /// Whether the answer begins with the `reasoning_content` of a chat completion.
-    pub(crate) shows_thinking: bool,
-    /// Whether an assertion looks for a tag such as `<think>`, so that the answer must keep it.
-    pub(crate) names_tags: bool,
-    /// The warning for assertions that are indented too far.
-    misplaced: Option<TestsError>,
-}
-
-impl TestCase {
-    /// A warning if the case accepts more answers than its author probably intends.
-    pub(crate) fn warning(&self, query: &ConversationQuery) -> Option<TestsError> {
-        let is_checked = query.is_pairwise()
-            || self.turns.iter().flat_map(|turn| &turn.assertions).any(|assertion| assertion.weight > 0.0);
-        let misplaced = self.turns.iter().find_map(|turn| turn.misplaced.clone());
-        if self.confirm == Some(true) && !query.confirms() {
-            let why = "`confirm: true` has no effect on a single case".to_owned();
-            return Some(self.remark(why).hint("set it in `conversation`"));
-        }
-        misplaced.or_else(|| (!is_checked).then(|| self.unchecked.clone()))
-    }
-
-    pub(crate) fn may_repeat(&self) -> bool {
-        self.confirm != Some(false)
-    }
-
-    /// A warning at the first test of the case.
-    pub(super) fn remark(&self, why: String) -> TestsError {
-        TestsError { why, ..self.unchecked.clone() }
-    }
-
-    pub(crate) fn needs_prices(&self) -> bool {
-        self.turns.iter().any(TestTurn::needs_prices)
-    }
-
-    /// Whether it runs even if a comparison needs no more cases.
-    pub(crate) fn always_runs(&self) -> bool {
-        self.is_required || self.turns.iter().any(|turn| !turn.assertions.is_empty())
-    }
-
-    /// Whether an assertion would fail the error message of an app.
-    pub(crate) fn expects_particular_text(&self) -> bool {
-        let apology = Answer::from("Something went wrong, please try again.".to_owned());
-        let assertions = self.turns.iter().flat_map(|turn| &turn.assertions);
-        assertions
-            .filter(|assertion| assertion.is_about_text() && !assertion.expects_json())
-            .any(|assertion| assertion.grade(&apology, None).is_ok_and(|grade| !grade.passed))
-    }
-
-    pub(crate) fn needs_judge(&self) -> bool {
-        self.turns.iter().flat_map(|turn| &turn.assertions).any(|assertion| assertion.rubric().is_some())
-    }
-}
-
-impl TestTurn {
-    /// A turn without assertions.
-    pub(crate) fn saying(message: &str) -> Self {
-        Self { message: message.to_owned(), ..Self::default() }
-    }
-
-    /// Whether it requires a tool call, and says nothing about the text.
-    pub(crate) fn expects_only_calls(&self) -> bool {
-        self.assertions.iter().any(Assertion::expects_a_call) && !self.assertions.iter().any(Assertion::is_about_text)
-    }
-
-    pub(crate) fn forbids_text(&self) -> bool {
-        self.assertions.iter().any(Assertion::forbids_text)
-    }
-
-    /// Whether the agent's output is data for a program, not text for a user.
-    pub(crate) fn expects_json(&self) -> bool {
-        self.assertions.iter().any(Assertion::expects_json)
-    }
-
-    pub(crate) fn needs_prices(&self) -> bool {
-        self.assertions.iter().any(Assertion::is_about_cost)
-    }
-
-    /// The index of the assertion that makes the turn fail. `grades` has one for each.
-    pub(crate) fn failed_assertion(&self, grades: &[Grade]) -> Option<usize> {
-        let first = grades.iter().position(|grade| !grade.passed);
-        let Some(threshold) = self.threshold.filter(|threshold| *threshold > 0.0) else { return first };
-        let weighted = || self.assertions.iter().map(|assertion| assertion.weight).zip(grades);
-        let total: f64 = weighted().map(|(weight, _)| weight).sum();
-        let is_met = weighted().map(|(weight, grade)| weight * grade.score).sum::<f64>() / total >= threshold;
-        let imperfect = weighted().position(|(weight, grade)| weight > 0.0 && grade.score < 1.0);
-        first.or(imperfect).filter(|_| !is_met)
-    }
-}
+/// The other fields of a test of promptfoo.
+const PROMPTFOO_FIELDS: [&str; 5] = ["vars", "assert", "threshold", "options", "provider"];
 
 /// Reads `tests` of a template, which is the field `path`.
 pub(crate) fn read_inline(path: &str, tests: &Value) -> Result<Vec<TestCase>, Vec<TestsError>> {
@@ -203,7 +97,7 @@ pub(crate) fn read_file(name: &str, files: &BTreeMap<String, Value>) -> Result<V
             }
         }
         let default = root.get("defaultTest")?;
-        default.only(&TEST_FIELDS)?;
+        default.only(&[&PROMPTFOO_FIELDS[..], &CASE_FIELDS].concat())?;
         file_options::check(&root)?;
         let reader = CaseReader::new(default, root.get("prompts")?.one_or_more()?);
         Ok((CaseReader { shows_thinking: file_options::shows_thinking(root.value), ..reader }, list, tests))
@@ -244,7 +138,13 @@ impl<'a> CaseReader<'a> {
         // An error in `defaultTest` is one of each test.
         let mut errors = BTreeSet::new();
         for test in tests {
-            let result = if test.value.get("turns").is_some() { self.with_turns(test) } else { self.with_vars(test) };
+            let result = if test.value.get("goal").is_some() {
+                self.with_goal(test)
+            } else if test.value.get("turns").is_some() {
+                self.with_turns(test)
+            } else {
+                self.with_vars(test)
+            };
             errors.extend(result.err());
             if errors.len() >= MAX_ERRORS || self.exceeded_limit().is_some() {
                 break;
@@ -266,7 +166,7 @@ impl<'a> CaseReader<'a> {
     }
 
     fn with_turns(&mut self, test: &TestField<'a>) -> Result<(), TestsError> {
-        test.only(&["description", "turns", "metadata", "required", "confirm"])?;
+        test.only(&[&CASE_FIELDS[..], &["turns"]].concat())?;
         let (list, literal) = (test.get("turns")?, TestVariables::default());
         let fields = list.items()?;
         if !(1..=MAX_TURNS).contains(&fields.len()) {
@@ -278,13 +178,43 @@ impl<'a> CaseReader<'a> {
             let field = turn.get("message")?;
             // The input of a function.
             let json = field.value.is_object().then(|| within_limit(&field, field.value.to_string()));
-            turns.push(self.turn(turn, json.unwrap_or_else(|| literal.fill(&field))?, &literal)?);
+            let turn = self.turn(turn, json.unwrap_or_else(|| literal.fill(&field))?, &literal)?;
+            turns.push(self.with_request(test, turn)?);
         }
-        self.add_case(test, &[], turns)
+        self.add_case(test, &[], turns).map(drop)
+    }
+
+    fn with_goal(&mut self, test: &TestField<'a>) -> Result<(), TestsError> {
+        if test.value.get("turns").is_some() {
+            return Err(test.get("goal")?.error("set either `goal` or `turns`"));
+        }
+        test.only(&[&CASE_FIELDS[..], &["goal", "maxTurns", "assert", "threshold"]].concat())?;
+        self.add_goal(test, UserGoal::read(test)?, &TestVariables::default())
+    }
+
+    fn add_goal(&mut self, test: &TestField<'a>, goal: UserGoal, variables: &TestVariables) -> Result<(), TestsError> {
+        let turn = self.turn(test, goal.text, variables)?;
+        let turn = self.with_request(test, turn)?;
+        self.turns += goal.max_turns - 1;
+        self.add_case(test, &variables.chosen, vec![turn])?.simulated_turns = Some(goal.max_turns);
+        Ok(())
+    }
+
+    /// A `turn` with the request fields of `defaultTest` and of its `test`.
+    fn with_request(&mut self, test: &TestField<'a>, mut turn: TestTurn) -> Result<TestTurn, TestsError> {
+        for field in [self.default.get("request")?, test.get("request")?].iter().filter(|field| field.is_set()) {
+            let names = field.keys()?;
+            self.bytes += within_limit(field, field.value.to_string())?.len();
+            for name in names {
+                turn.request.get_or_insert_default()[name] = field.value[name].clone();
+            }
+        }
+        Ok(turn)
     }
 
     fn with_vars(&mut self, test: &TestField<'a>) -> Result<(), TestsError> {
-        test.only(&[&TEST_FIELDS[..], &["turns"]].concat())?;
+        test.only(&[&PROMPTFOO_FIELDS[..], &CASE_FIELDS, &["turns", "goal"]].concat())?;
+        let provider = self.inherited(test, "provider")?;
         let options = [test.get("options")?, self.default.get("options")?];
         let options = options.iter().find(|options| options.value.get("disableVarExpansion").is_some());
         let expands_lists = !options.map_or(Ok(false), |options| options.get("disableVarExpansion")?.flag())?;
@@ -292,11 +222,17 @@ impl<'a> CaseReader<'a> {
         let id_of = |level: &TestField<'a>| level.get("metadata")?.get("conversationId");
         let id = Some(id_of(test)?).filter(TestField::is_set).map_or_else(|| id_of(&self.default), Ok)?;
         for variables in TestVariables::combinations(&levels, expands_lists, MAX_CASES)? {
+            // For a simulated user, the prompts are instructions for the agent, which has its own.
+            if provider.is_set() {
+                self.add_goal(test, UserGoal::of_promptfoo(&provider, &levels, &variables)?, &variables)?;
+                continue;
+            }
             for index in 0..self.prompts.len().max(1) {
                 if self.exceeded_limit().is_some() {
                     return Ok(());
                 }
                 let turn = self.turn(test, message(self.prompts.get(index), test, &variables)?, &variables)?;
+                let turn = self.with_request(test, turn)?;
                 let key = if id.is_set() { Some((id.text()?, index)) } else { None };
                 let is_required = self.flag(test, "required")? == Some(true);
                 let confirm = self.flag(test, "confirm")?;
@@ -365,21 +301,34 @@ impl<'a> CaseReader<'a> {
         let is_named = |tag: &&str| values.contains(&format!("<{tag}")) || values.contains(&format!("{tag}>"));
         Ok(TestTurn {
             names_tags: REASONING_TAGS.iter().any(is_named),
+            searches_calls: false,
             misplaced,
             message,
+            request: None,
             assertions,
             threshold,
             shows_thinking: self.shows_thinking && variables.are_of_promptfoo(),
         })
     }
 
-    /// A boolean field of a `test`, or else of `defaultTest`.
+    /// A field of a `test`, or else of `defaultTest`.
+    fn inherited(&self, test: &TestField<'a>, name: &str) -> Result<TestField<'a>, TestsError> {
+        let own = test.get(name)?;
+        if own.is_set() { Ok(own) } else { self.default.get(name) }
+    }
+
     fn flag(&self, test: &TestField<'a>, name: &str) -> Result<Option<bool>, TestsError> {
-        [test.get(name)?, self.default.get(name)?].iter().find(|field| field.is_set()).map(TestField::flag).transpose()
+        let field = self.inherited(test, name)?;
+        field.is_set().then(|| field.flag()).transpose()
     }
 
     /// `chosen` tells the case from the others of its test.
-    fn add_case(&mut self, test: &TestField<'a>, chosen: &[String], turns: Vec<TestTurn>) -> Result<(), TestsError> {
+    fn add_case(
+        &mut self,
+        test: &TestField<'a>,
+        chosen: &[String],
+        turns: Vec<TestTurn>,
+    ) -> Result<&mut TestCase, TestsError> {
         let description = test.get("description")?;
         let title = match (description.is_set(), chosen) {
             (true, []) => description.text()?,
@@ -394,8 +343,14 @@ impl<'a> CaseReader<'a> {
         let kind = ["vars", "metadata"].iter().find_map(|field| test.value[field]["kind"].as_str());
         let kind = kind.map(|kind| shorten(&one_line(kind), MAX_QUOTED)).filter(|kind| !kind.is_empty());
         let is_required = self.flag(test, "required")? == Some(true);
-        self.cases.push(TestCase { name, turns, kind, is_required, confirm: self.flag(test, "confirm")?, unchecked });
-        Ok(())
+        let confirm = self.flag(test, "confirm")?;
+        let rule = self.inherited(test, "rule")?;
+        // It quotes a prompt, so `file://` is text.
+        let quote = || rule.value.as_str().map_or_else(|| rule.text(), |text| within_limit(&rule, text.to_owned()));
+        let rule = rule.is_set().then(quote).transpose()?;
+        self.bytes += rule.as_ref().map_or(0, String::len);
+        self.cases.push(TestCase { name, turns, simulated_turns: None, rule, kind, is_required, confirm, unchecked });
+        Ok(self.cases.last_mut().expect("it was just added"))
     }
 }
 

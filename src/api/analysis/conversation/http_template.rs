@@ -61,7 +61,10 @@ pub(crate) struct EncodedBody {
 
 impl HttpTemplate {
     pub(crate) fn body(&self, values: &RequestValues) -> Option<EncodedBody> {
-        let body = values.json(self.body.as_ref()?)?;
+        let mut body = values.json(self.body.as_ref()?)?;
+        if let Some(fields) = &values.own_fields {
+            json_patch::merge(&mut body, fields);
+        }
         Some(match self.encoding {
             BodyEncoding::Json => EncodedBody { content_type: "application/json", text: body.to_string() },
             BodyEncoding::Form => {
@@ -72,6 +75,10 @@ impl HttpTemplate {
                 EncodedBody { content_type: "application/x-www-form-urlencoded", text: form.finish() }
             }
         })
+    }
+
+    pub(super) fn has_fields(&self) -> bool {
+        self.body.as_ref().is_some_and(Value::is_object)
     }
 
     pub(crate) fn uses(&self, placeholder: &str) -> bool {
@@ -91,6 +98,8 @@ pub(crate) struct RequestValues {
     texts: BTreeMap<&'static str, String>,
     /// The items for the earlier turns.
     pub(crate) history: Vec<Value>,
+    /// A merge patch for the body of the next request.
+    pub(crate) own_fields: Option<Value>,
 }
 
 impl RequestValues {

@@ -2,7 +2,8 @@
 //!
 //! | File | Contents |
 //! |---|---|
-//! | `cases` | reads the tests, in the form of Serin and in that of promptfoo |
+//! | `case` | a test case and its turns |
+//! | `cases`, `goal` | reads the tests, in the form of Serin and in that of promptfoo |
 //! | `protocol`, `http_api`, `http_template` | how Serin talks to the agent |
 //! | `answer` | what the agent has said and done |
 //! | `assertion` | what an answer has to meet |
@@ -18,9 +19,11 @@
 
 mod answer;
 mod assertion;
+mod case;
 mod cases;
 mod field;
 mod file_options;
+mod goal;
 pub(crate) mod http_api;
 pub(crate) mod http_template;
 mod json;
@@ -47,7 +50,8 @@ use crate::object::{Kind, Object, ObjectKey, non_null};
 
 pub(crate) use answer::{Answer, REASONING_TAGS, TextReading, TokenCounts, ToolCall};
 pub(crate) use assertion::{Assertion, Grade, Judgement};
-pub(crate) use cases::{MAX_ALL_BYTES, MAX_ALL_TURNS, TestCase, TestTurn, included_files, read_file, read_inline};
+pub(crate) use case::{TestCase, TestTurn};
+pub(crate) use cases::{MAX_ALL_BYTES, MAX_ALL_TURNS, MAX_CASES, included_files, read_file, read_inline};
 pub(crate) use field::TestsError;
 use http_api::LoginRequest;
 pub(crate) use judge::{JudgeApi, JudgeModel};
@@ -75,6 +79,8 @@ pub struct ConversationQuery {
     /// `None`: the judge does not compare the versions.
     pub(crate) pairwise: Option<PairwiseSettings>,
     pub(crate) confirm: Option<bool>,
+    /// What Serin sends to find out whether stable answers. `None`: the start of the first cases.
+    pub(crate) check_message: Option<String>,
     /// The name of the Secret with the credential for the agent.
     pub(crate) secret: Option<String>,
     pub(crate) login: Option<Box<LoginRequest>>,
@@ -216,6 +222,7 @@ impl SpecReader {
             secret: non_null(value, "/secretRef").map(|_| self.name(path, value, "/secretRef/name")),
             login: self.login(path, value).map(Box::new),
             confirm: value["confirm"].as_bool(),
+            check_message: text(value, "/checkMessage"),
             protocol,
             path: url_path,
             model: text(value, "/model"),

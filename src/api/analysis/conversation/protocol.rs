@@ -64,6 +64,15 @@ impl ChatProtocol {
         matches!(self, Self::Http(api) if api.tool_calls_path.is_some())
     }
 
+    /// Whether a case can add fields to the body of its requests.
+    pub(crate) fn has_own_body(&self) -> bool {
+        match self {
+            Self::OpenAi | Self::OpenAiStream => true,
+            Self::Http(api) => api.turn.has_fields(),
+            Self::WebSocket | Self::Rest | Self::A2a { .. } => false,
+        }
+    }
+
     /// Whether a response can have the counts of tokens.
     pub(crate) fn shows_tokens(&self) -> bool {
         match self {

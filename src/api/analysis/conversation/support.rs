@@ -9,7 +9,7 @@ use crate::api::analysis::pairwise::MIN_CASES;
 /// The error for `cost` with a protocol that has no counts.
 pub(crate) const NO_TOKENS: &str = "`cost` needs counts of tokens, and the protocol has none";
 
-/// The assertions that cannot be graded with this protocol. `None`: that of the agent's facade.
+/// The assertions and fields that this protocol cannot serve. `None`: that of the agent's facade.
 pub(crate) fn unsupported(cases: &[TestCase], protocol: Option<&ChatProtocol>) -> Vec<TestsError> {
     let error = |assertion: &Assertion| {
         if assertion.is_about_tools() && !protocol.is_some_and(ChatProtocol::shows_tool_calls) {
@@ -20,7 +20,14 @@ pub(crate) fn unsupported(cases: &[TestCase], protocol: Option<&ChatProtocol>) -
         (assertion.is_about_cost() && protocol.is_some_and(|protocol| !protocol.shows_tokens()))
             .then(|| assertion.error(NO_TOKENS).hint(hint))
     };
-    Vec::from_iter(assertions(cases).filter_map(error).collect::<BTreeSet<_>>())
+    let mut errors = BTreeSet::from_iter(assertions(cases).filter_map(error));
+    for case in cases {
+        if case.turns.iter().any(|turn| turn.request.is_some()) && !protocol.is_some_and(ChatProtocol::has_own_body) {
+            let error = case.remark("`request` needs a request body that it can add fields to".to_owned());
+            errors.insert(error.hint("set `protocol: openai`, or `protocol: http` with an object in `body` or `form`"));
+        }
+    }
+    Vec::from_iter(errors)
 }
 
 /// A warning if all assertions about tools would also pass with a path that selects nothing.

@@ -155,6 +155,27 @@ impl CaseRecord {
         }
     }
 
+    /// Whether the candidate has answered in some try.
+    pub(super) fn has_answer(&self) -> bool {
+        self.tries.iter().any(|tried| tried.candidate.is_answer())
+    }
+
+    /// Its name, if a person may accept its answers. The repeats end at the first broken case, so
+    /// this includes a case that the candidate has not passed yet. `has_excess`: the candidate
+    /// fails by its misses in all cases.
+    pub(super) fn waivable(&self, finding: CaseFinding, has_excess: bool) -> Option<String> {
+        let CaseTries { candidate, stable } = self.counts();
+        let is_behind = candidate.missed() > stable.missed();
+        let counts_against = match finding {
+            CaseFinding::Broken | CaseFinding::Failed => true,
+            CaseFinding::Undecided => is_behind && (candidate.passed == 0 || has_excess),
+            CaseFinding::Flaky | CaseFinding::FailingOnBoth => is_behind && has_excess,
+            CaseFinding::Unanswered | CaseFinding::Fixed | CaseFinding::Passed => false,
+        };
+        let is_wrong = self.tries.iter().any(|tried| tried.candidate == TryResult::Wrong);
+        (counts_against && is_wrong && !self.is_required).then(|| self.name.clone())
+    }
+
     pub(super) fn to_confirmed(&self, finding: CaseFinding) -> ConfirmedCase {
         let failure = self.failed.as_ref().map(|failed| failed.assertion.clone());
         ConfirmedCase { name: self.name.clone(), finding, required: self.is_required, tries: self.counts(), failure }

@@ -9,6 +9,7 @@ use crate::api::analysis::confirm::{CaseFinding, ExcessKind, ExcessMisses, Paire
 use crate::api::analysis::conversation::TestCase;
 use crate::api::analysis::verdict::Samples;
 use crate::api::analysis::verdict::comparison::PairCounts;
+use crate::api::waiver::MAX_WAIVED_CASES;
 use crate::ids::MetricValue;
 use crate::measure::Observation;
 use crate::measure::conversation::batch::MAX_WARNINGS;
@@ -272,6 +273,7 @@ impl TryLedger {
     pub(super) fn observation(&self, confirmation: Confirmation) -> Result<Observation, String> {
         let mut findings = Vec::from_iter(self.records.values().map(|record| (self.finding(record), record)));
         findings.sort_by_key(|(finding, record)| (*finding, !record.is_required));
+        let excess = confirmation.excess.map(|excess| excess.kind);
         let mut cases = TestedCases { confirmation: Some(Box::new(confirmation)), ..TestedCases::default() };
         let mut required = TestedCases::default();
         let mut first_tries = PairCounts::default();
@@ -280,6 +282,8 @@ impl TryLedger {
             cases.total += 1;
             cases.passed += u32::from(finding.is_pass());
             cases.failed.extend(record.to_failed(finding));
+            cases.waivable.extend(record.waivable(finding, excess.is_some()));
+            cases.has_unanswered_failure |= finding.is_failure() && !record.has_answer();
             failures += u32::from(finding.is_failure());
             if record.is_required && (finding.is_pass() || finding.is_failure()) {
                 required.total += 1;
@@ -290,6 +294,9 @@ impl TryLedger {
                 first_tries.and(PairCounts::of_case([candidate.is_pass(), stable.is_some_and(TryResult::is_pass)]));
         }
         cases.failed.truncate(MAX_FAILED_CASES);
+        cases.waivable.truncate(MAX_WAIVED_CASES);
+        cases.has_unanswered_failure |=
+            excess.is_some_and(|kind| !matches!(kind, ExcessKind::FirstTries | ExcessKind::AllTries));
         let total = f64::from(cases.total);
         let value = MetricValue::new(f64::from(cases.total - failures) / total).ok_or("no case can be graded")?;
         // The required cases have not passed while one of them has no result.

@@ -108,6 +108,7 @@ impl ConfirmedRun<'_> {
         }
         let mut observed = self.ledger().observation(confirmation)?;
         observed.details.pairwise = pairwise;
+        observed.details.transcripts = self.finished.missed.worst(self.answers, |number| self.ledger().case(number));
         if !fails && let Some(rule) = self.verdict {
             self.sample(rule, &mut observed.details).await?;
         }
@@ -189,8 +190,9 @@ impl ConfirmedRun<'_> {
         };
         let is_graded = !result.judged.as_ref().is_some_and(JudgedPair::is_ungraded);
         let is_shown = self.ledger().add(number, case, is_graded.then_some(tried), &result, self.answers);
-        if let Some(observer) = self.observer {
-            observer(number, result, is_shown);
+        match self.observer {
+            Some(observer) => observer(number, result, is_shown),
+            None => self.finished.missed.add(number, case, &result, is_shown),
         }
         self.ledger().check_outage(number)?;
         // The last refusal of a conversation still asks for a wait.

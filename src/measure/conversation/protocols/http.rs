@@ -6,7 +6,7 @@ use serde_json::Value;
 use uuid::Uuid;
 
 use super::ChatSession;
-use super::selection::{SelectedAnswer, select_id};
+use super::selection::{SelectedAnswer, id_in_event, select_id};
 use super::tool_calls::CallCounts;
 use crate::api::analysis::conversation::http_api::{FollowUp, HttpApi, IdSource};
 use crate::api::analysis::conversation::http_template::{
@@ -40,6 +40,16 @@ impl<'a> HttpSession<'a> {
 
     async fn start(&mut self, line: &Line<'_>, open: &HttpTemplate) -> Result<(), String> {
         match (self.send(line, open).await?, &self.api.id) {
+            // The server may store the conversation only at the end of the stream.
+            (AgentResponse::Events(mut events), IdSource::Path(path)) => {
+                let mut id = None;
+                while let Some(event) = events.next().await? {
+                    if id.is_none() {
+                        id = id_in_event(&event, path)?;
+                    }
+                }
+                self.values.set(CONVERSATION_ID, id.ok_or_else(|| selects_nothing("idPath", path))?);
+            }
             (response, IdSource::Path(path)) => {
                 self.values.set(CONVERSATION_ID, id_in(&response.json()?, "idPath", path)?);
             }
@@ -96,7 +106,9 @@ impl ChatSession for HttpSession<'_> {
         let api = self.api;
         self.values.set(MESSAGE, &turn.message);
         self.values.set(TURN_ID, Uuid::new_v4());
+        self.values.own_fields.clone_from(&turn.request);
         let mut response = self.send(line, &api.turn).await?;
+        self.values.own_fields = None;
         if let Some(follow_up) = &api.follow_up {
             response = self.follow_up(line, follow_up, response).await?;
         }

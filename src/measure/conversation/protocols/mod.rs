@@ -9,6 +9,7 @@
 //!    field, marked as `apply/added_fields.rs` describes.
 
 mod a2a;
+mod call_search;
 mod http;
 pub(super) mod openai;
 mod rest;

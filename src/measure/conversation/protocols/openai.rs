@@ -40,6 +40,9 @@ impl ChatSession for ChatHistory {
         if self.asks_for_stream && (turn.needs_prices() || line.needs_tokens()) {
             request["stream_options"] = json!({"include_usage": true});
         }
+        if let Some(fields) = &turn.request {
+            json_patch::merge(&mut request, fields);
+        }
         let mut lacks_end = false;
         // Some servers send a stream although the request asks for none.
         let response = match AgentResponse::to(line, line.post(request.to_string())).await? {

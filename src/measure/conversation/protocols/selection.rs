@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use super::call_search::path_of_calls;
 use super::stream_text::{GuessedText, JoinedText};
 use super::tool_calls::{CallCounts, CollectedCalls};
 use crate::api::analysis::conversation::http_api::HttpApi;
@@ -27,6 +28,7 @@ pub(in crate::measure::conversation) struct SelectedAnswer {
     pub(super) has_answer: bool,
     pub(super) id: Option<String>,
     calls: CollectedCalls,
+    searches_calls: bool,
 }
 
 /// A body or an event.
@@ -69,7 +71,7 @@ impl SelectedAnswer {
         response: AgentResponse,
         known: &mut CallCounts,
     ) -> Result<Self, String> {
-        let mut found = Self::default();
+        let mut found = Self { searches_calls: turn.searches_calls, ..Self::default() };
         let text = match response {
             AgentResponse::Whole(response) => found.read_body(api, &response, known)?,
             AgentResponse::Events(mut events) => found.read_events(api, turn, &mut events, known).await?,
@@ -181,6 +183,9 @@ impl SelectedAnswer {
         known: &mut CallCounts,
     ) -> Result<(), String> {
         self.calls.add(api, document.root, document.select(api.tool_calls_path.as_ref())?.0, known)?;
+        if self.searches_calls && self.answer.path_of_calls.is_none() {
+            self.answer.path_of_calls = path_of_calls(&document.listed[0]);
+        }
         let TokenCounts { input, output } = &mut self.answer.tokens;
         document.add_counts(api.input_tokens_path.as_ref(), input)?;
         document.add_counts(api.output_tokens_path.as_ref(), output)?;
@@ -200,6 +205,12 @@ fn as_text(value: &Value) -> String {
         Value::Array(parts) => Value::from_iter(parts.iter().filter(|it| !is_reasoning(it)).cloned()).to_string(),
         other => other.to_string(),
     }
+}
+
+/// The ID that `idPath` selects in an event.
+pub(super) fn id_in_event(event: &StreamEvent, path: &String) -> Result<Option<String>, String> {
+    let document = ResponsePart { root: &event.data, listed: json!([event.with_name()]) };
+    select_id(document.select(Some(path))?.0.pop(), "idPath", path)
 }
 
 /// Converts a selected value to an ID. `field` and `path` name the setting in errors.

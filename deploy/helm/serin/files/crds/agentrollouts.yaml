@@ -107,6 +107,7 @@ spec:
                         version: { type: string, description: "The prompt pack version or, if there is none, the pack's track or name. A new image is appended in parentheses." }
                         pinnedVersion: { type: string, description: "The version of the prompt pack, if the candidate sets one." }
                         hasNewImage: { type: boolean, description: Whether the image of the Deployment differs from that of stable. }
+                        commit: { type: object, x-kubernetes-preserve-unknown-fields: true, description: "The `hash` and the `subject` of the commit that made an edit." }
                     stable: { type: string, description: The digest of the stable version. }
                     baseline:
                       description: The spec fields that a candidate can change, as recorded at the start of the rollout, and the version under test.
@@ -259,6 +260,7 @@ spec:
                       reason: { type: string, description: The reason for the rollback. }
                       detail: { type: string, description: "Details of the reason, such as the metric that failed." }
                       failedStep: { type: object, x-kubernetes-preserve-unknown-fields: true, description: "For a followed Deployment, the step that failed, and whether stable failed it too." }
+                      explanation: { type: object, x-kubernetes-preserve-unknown-fields: true, description: "The `cause` in one sentence, and the tests that `serin retry --accept` waives." }
                       metrics: *metrics
                       at: { type: string, format: date-time, description: The time when the candidate was rejected. }
                       commit: { type: string, description: A commit that contains this candidate. }

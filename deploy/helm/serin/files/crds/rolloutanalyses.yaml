@@ -172,12 +172,11 @@ spec:
                             type: object
                             properties:
                               tests:
-                                description: The test cases. Each case is one conversation in a new session.
+                                description: The test cases. Each case is one conversation in a new session, and has either turns or a goal.
                                 type: array
                                 x-kubernetes-list-type: atomic
                                 items:
                                   type: object
-                                  required: [turns]
                                   properties:
                                     description: { type: string, description: The name of the test case. Defaults to its first message. }
                                     confirm: # not in Omnia
@@ -196,8 +195,8 @@ spec:
                                         properties:
                                           message: { x-kubernetes-preserve-unknown-fields: true, description: "The user's message or, for a function, the input object." }
                                           threshold: { type: number, description: "If set, the turn passes when the weighted mean of its assertion scores is at least this value." }
-                                          assert:
-                                            description: The assertions that the answer must satisfy.
+                                          assert: &assert
+                                            description: The assertions that the answer, or the whole conversation of a case with a goal, must satisfy.
                                             type: array
                                             x-kubernetes-list-type: atomic
                                             items:
@@ -210,6 +209,19 @@ spec:
                                                 weight: { type: number, description: The assertion's weight in the mean. Defaults to 1. An assertion with weight 0 always passes. }
                                                 transform: { type: string, description: A transformation of the answer. Use output.trim() to remove leading and trailing whitespace. }
                                                 metric: { type: string, description: Ignored by Serin. Accepted for compatibility with promptfoo tests. }
+                                    goal: # not in Omnia
+                                      type: string
+                                      description: What a simulated user wants, with the facts that the user knows. The judge's model writes the messages.
+                                    maxTurns: { type: integer, minimum: 1, maximum: 20, description: The number of messages that the simulated user may send. Defaults to 10. } # not in Omnia
+                                    assert: *assert # not in Omnia
+                                    threshold: { type: number, description: "If set, a case with a goal passes when the weighted mean of its assertion scores is at least this value." } # not in Omnia
+                                    rule: # not in Omnia
+                                      type: string
+                                      description: The sentences of the prompt that this case checks, one on each line. A failure quotes them.
+                                    request: # not in Omnia
+                                      type: object
+                                      x-kubernetes-preserve-unknown-fields: true
+                                      description: A JSON merge patch for the request body of each turn, such as a user or a page. Requires the protocol http or openai.
                               testsFrom:
                                 description: A file in a ConfigMap that contains a list of tests or a promptfoo configuration.
                                 type: object
@@ -218,7 +230,7 @@ spec:
                                   configMap: { type: string, minLength: 1, description: "The name of the ConfigMap. Supports {{args.<name>}} placeholders." }
                                   key: { type: string, minLength: 1, description: The ConfigMap key that contains the file. }
                               judge:
-                                description: The model that grades llm-rubric assertions and performs pairwise comparisons of answers.
+                                description: The model that grades llm-rubric assertions, plays simulated users, and performs pairwise comparisons of answers.
                                 type: object
                                 required: [providerRef]
                                 properties:
@@ -321,8 +333,13 @@ spec:
                               confirm: # not in Omnia
                                 type: boolean
                                 description: If true, each case runs on both versions, and is repeated if either misses it. One case that only the candidate keeps failing then fails the metric. Flaky cases, and cases that fail on both versions, do not.
+                              checkMessage: # not in Omnia
+                                type: string
+                                minLength: 1
+                                maxLength: 4096
+                                description: A harmless message that Serin repeats to find out whether stable answers. Defaults to the first messages of the cases.
                               concurrency: { type: integer, format: int32, minimum: 1, maximum: 16, description: The number of conversations to run concurrently. Defaults to 4. }
-                              timeout: { type: string, maxLength: 64, description: "The timeout for one conversation, at most 10m. Defaults to 2m." }
+                              timeout: { type: string, maxLength: 64, description: "The timeout for one conversation, or for one turn of a simulated user, at most 10m. Defaults to 2m." }
             status:
               description: Not used. Progress is reported in the AgentRuntime's status.
               type: object
