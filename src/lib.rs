@@ -64,6 +64,7 @@
 //! | content, copy | what pods get from ConfigMaps, Providers and ToolRegistries in git; an object with one such content, which pods read instead of the original |
 //! | followed Deployment | a Deployment with 0 replicas that another tool applies. Its live template and ConfigMaps take the place of those in git |
 //! | `revertPaths` | the files in git that the other tool renders, and that a rollback may restore |
+//! | partial release, correction | a version of which the other tool has applied only a part; a commit that waits behind the release that it changes again |
 //! | gate | the readiness gate that keeps a candidate pod out of all Services. The analyses that `serin init` writes are the *quality gate* |
 //! | stable, candidate | the two versions of an agent: the one in the live `spec`, and the one on trial, from `spec.rollout.candidate` or from an edit in git |
 //! | takeover | the candidate replaces a stable version that cannot serve, and skips the timed pauses (`rollout/input/serving.rs`) |
@@ -78,6 +79,7 @@
 //! | router, split, cohort | a kind of routes, such as Istio; what its routes say, by weight and by headers; the users who get the candidate |
 //! | measurement, verdict | one value of one metric, and what follows from the measurements or their samples |
 //! | case | one test conversation with its assertions |
+//! | transcript, waiver | all turns of a case with both versions; the tests that a person lets one rejected version skip |
 //! | try, finding | with `confirm`, one run of a case; what its tries show, such as broken |
 //! | decision | a change that Serin commits to the config branch: a promotion, a rollback, a new candidate, or the removal of a settled one |
 //! | desired, delivered weight | the candidate's share of traffic: what the steps ask for, and what reaches available pods |
@@ -108,15 +110,17 @@
 //! | `render` | renders a kustomize overlay or a Helm chart, and writes edits back to it |
 //! | `blame` | finds the commits behind a version that another tool has rendered, and plans their revert |
 //! | [`rollout`] | the engine: decides what happens next in a rollout |
-//! | `follow` | decides which version a followed Deployment has, and which commit its tool reports for it |
+//! | `follow` | decides which version a followed Deployment has, and how far its tool has come with each commit |
 //! | [`git_host`], [`notification`] | pull requests and commit statuses; messages to chats and webhooks |
 //! | [`report`], [`status_branch`] | what people read about agents, and its files in git |
 //! | `status_reader` | reads the files of a status branch from a repository |
 //! | [`measure`] | takes the measurements of RolloutAnalysis templates |
+//! | `detection` | finds the login and the protocol of a running agent |
 //! | [`cluster`] | the API server, and a simulated one |
 //! | [`policy`] | evaluates ValidatingAdmissionPolicies as the API server does |
 //! | [`settings`], [`telemetry`], [`web`] | flags and config files, logs and metrics, HTTP endpoints |
-//! | [`ui`] | the read-only web page |
+//! | [`ui`] | the read-only web page, and the report of `serin eval` |
+//! | `setup` | generates the agent, its tests and the Helm values for `serin init` |
 //! | [`reconcile`] | reads, lets the modules above decide, and writes |
 //! | [`simulation`] | runs [`reconcile`] with a simulated cluster, repository and clock |
 //! | [`cli`] | the commands |
@@ -138,12 +142,15 @@
 //! | When does stable take the traffic in a rollback? | `rollout/rules/rollback.rs` |
 //! | How far back does the revert of a followed Deployment go? | `follow/revert_scope.rs` |
 //! | How is an edit of the spec rolled out and reverted? | `rollout/rules/on_edit.rs` |
+//! | Where does the cause of a rejection come from, and what does `--accept` waive? | `rollout/rules/explaining.rs` and `waivers.rs`, then `report/rejection.rs` |
 //! | How do people stop Serin without git? | `api/switches.rs`, then `rollout/rules/veto.rs` and `suspended` in `rollout/engine.rs` |
 //! | What does `preset: safe` mean? | `api/preset.rs` |
 //! | What does a `workloadRef` add to an agent? | `api/workload/deployment.rs` |
 //! | What do a restart and a floating tag mean for a followed Deployment? | `follow/identity.rs`, then `restarts.rs`, `floating_tags.rs` and `pins.rs` in `rollout/rules` |
 //! | Which objects around a Deployment cause a warning? | `api/neighbours` |
 //! | Which commit has Flux or Argo CD deployed? | `api/deploy_tool/status.rs`, then `reconcile/follow/tool.rs` |
+//! | What is that tool doing, and why does it not deploy? | `api/deploy_tool/activity.rs`, then `follow/delivery` |
+//! | Which labels and annotations do Serin's objects take from the app? | `api/inherited.rs` |
 //! | How does the other tool learn the verdict? | `rollout/status/released.rs`, then `cli/wait/in_cluster.rs` |
 //! | Which commits does Serin remember for a followed Deployment? | `rollout/state/followed.rs` |
 //! | How does stable keep its content, and how is that reverted? | `api/version/content.rs` and `reconcile/sync/copies.rs`; `decision/content.rs` |
@@ -154,6 +161,7 @@
 //! | How does `serin preview` know the future? | `cli/preview/simulate.rs` runs the controller in a [`simulation`] |
 //! | How do I add a router? | `rollout/routing/mod.rs` |
 //! | How do I add a metric provider or a conversation protocol? | `api/analysis/metric_providers/mod.rs`; `measure/conversation/protocols/mod.rs` |
+//! | How do I add a server that `serin init` detects? | one file in `detection/recipes` |
 //! | How do I add a git host? | `git_host/mod.rs` |
 //! | How do I add a kind of workload? | `api/workload/mod.rs` |
 //! | How do I add a setting of a source? | one field of `SourceOptions` (`settings/options.rs`) or of its `Rules`. `settings/list.rs` declares its flag, and `settings/source.rs` parses it |
@@ -223,6 +231,7 @@ pub mod report;
 pub mod status_branch;
 mod status_reader;
 pub mod measure;
+mod detection;
 
 pub mod cluster;
 pub mod policy;
@@ -230,6 +239,7 @@ pub mod settings;
 pub mod telemetry;
 pub mod web;
 pub mod ui;
+mod setup;
 pub mod reconcile;
 pub mod simulation;
 pub mod cli;

@@ -7,21 +7,12 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use super::InitArgs;
-use super::advice::{install_steps, pre_stop_note};
-use super::agent::RolloutPace;
-use super::agent::{SCALED_PODS, agent_files, first_share};
 use super::choice::{choose, choose_deployment, choose_service};
-use super::files::{PlannedFile, in_directory, kinds_in, refuse_existing};
-use super::istio::IngressSetup;
-use super::layout::{self, OWN_DIRECTORY, Packaging, YamlFiles, below, from_own_directory};
 use super::objects::{TeamFiles, TeamObjects};
 use super::plan::{InitPlan, PlannedCheck};
-use super::policies::bypass_policies;
-use super::quality_gate::QualityGate;
-use super::repository::TeamRepository;
-use super::source::NewSource;
-use super::values::{SerinValues, SourceNeeds, TokenAccess, VALUES_FILE};
+use super::quality_gate::TestSubject;
+use super::surroundings::source_of_clone;
+use super::{InitArgs, existing, rerun};
 use crate::api::names::HANDED_OVER_ANNOTATION;
 use crate::api::workload::{AUTOSCALER_KINDS, WORKLOAD_KINDS, account_of};
 use crate::cli::exit::{ExitStatus, Failure, usage};
@@ -31,7 +22,18 @@ use crate::manifest::load::load_file;
 use crate::manifest::rules::Rules;
 use crate::manifest::{DeploymentLinks, assemble, find_parts, kind_name};
 use crate::object::{Kind, Object, ObjectKey};
-use crate::settings::{Environment, yaml_string};
+use crate::settings::{Environment, GivenSettings, yaml_string};
+use crate::setup::advice::{install_steps, pre_stop_note};
+use crate::setup::agent::{RolloutPace, SCALED_PODS, agent_files, first_share};
+use crate::setup::files::{PlannedFile, in_directory, kinds_in, refuse_existing};
+use crate::setup::istio::IngressSetup;
+use crate::setup::layout::{self, OWN_DIRECTORY, Packaging, YamlFiles, below, files_in, from_own_directory};
+use crate::setup::policies::bypass_policies;
+use crate::setup::prefer;
+use crate::setup::quality_gate::QualityGate;
+use crate::setup::repository::TeamRepository;
+use crate::setup::source::NewSource;
+use crate::setup::values::{SerinValues, SourceNeeds, TokenAccess, VALUES_FILE};
 
 const AGENT_FILE: &str = "serin-agent.yaml";
 
@@ -41,6 +43,7 @@ const VALUES_HEADER: &str = "\
 pub(super) fn plan(
     args: &InitArgs,
     repository: &TeamRepository<'_>,
+    given: &GivenSettings,
     environment: &Environment,
 ) -> Result<InitPlan, Failure> {
     let TeamRepository { root, yaml, named, values } = *repository;
@@ -49,16 +52,24 @@ pub(super) fn plan(
             "note: {file} is for Argo CD or Flux; to keep that tool, use `serin init --follow` instead"
         ));
     }
-    let found = choose(
-        "directory",
-        layout::candidates(yaml, named),
-        |(_, directory)| directory.clone(),
-        "serin init DIRECTORY",
-    )?;
+    let may_be_rerun = args.quality_gate.drafts_rules() && args.extend.is_none();
+    let mut candidates = layout::candidates(yaml, named);
+    if may_be_rerun {
+        prefer(&mut candidates, |(_, directory)| directory != OWN_DIRECTORY);
+    }
+    let found = choose("directory", candidates, |(_, directory)| directory.clone(), "serin init DIRECTORY")?;
     let (packaging, directory) = found.clone().unwrap_or((Packaging::Plain, below(named, "deploy")));
     let files = TeamFiles { root, packaging, directory: &directory, values, args, environment };
     if found.is_some() {
-        return plan_adoption(&files, &files.load()?, yaml);
+        let team = files.load()?;
+        if may_be_rerun && let Some(agent) = agent_of(&team, args) {
+            let of_source = files_in(yaml, if packaging == Packaging::Plain { &directory } else { OWN_DIRECTORY });
+            if rerun::is_rerun(args, &of_source, &agent)? {
+                let repository = TeamRepository { yaml: &of_source, ..*repository };
+                return existing::plan(&agent.to_string(), args, &repository, given, environment);
+            }
+        }
+        return plan_adoption(&files, &team, yaml);
     }
 
     let example = PlannedFile::new(below(&directory, "deployment.yaml"), include_str!("deployment.yaml"));
@@ -69,6 +80,18 @@ pub(super) fn plan(
     let mut plan = plan_adoption(&files, &team, yaml)?;
     plan.new_files.insert(0, example);
     Ok(plan)
+}
+
+/// The name that an earlier run has given to the agent of these objects, if it is unambiguous.
+fn agent_of(team: &TeamObjects, args: &InitArgs) -> Option<AgentKey> {
+    let mut keys = Vec::from_iter(team.desired.objects.keys());
+    keys.retain(|key| key.kind == Kind::DEPLOYMENT || key.kind == Kind::AGENT_RUNTIME);
+    keys.retain(|key| args.deployment.as_ref().is_none_or(|name| *name == key.name));
+    prefer(&mut keys, |key| key.kind == Kind::AGENT_RUNTIME);
+    match keys[..] {
+        [only] => Some(AgentKey::new(&only.namespace, &only.name)),
+        _ => None,
+    }
 }
 
 fn plan_adoption(files: &TeamFiles<'_>, team: &TeamObjects, yaml: &YamlFiles) -> Result<InitPlan, Failure> {
@@ -82,11 +105,16 @@ fn plan_adoption(files: &TeamFiles<'_>, team: &TeamObjects, yaml: &YamlFiles) ->
     let all = Vec::from_iter(team.desired.objects.values().map(|manifest| manifest.object()));
     let found = FoundDeployment::find(files, team, &all)?;
     let agent = found.deployment.agent_key();
-    let quality_gate = args.quality_gate.discover(&agent, found.deployment, &all, None)?;
+    let quality_gate = args.quality_gate.discover(&TestSubject {
+        agent: &agent,
+        owner: found.deployment,
+        objects: &all,
+        app: None,
+    })?;
     let installed = args.extend.as_ref().map(|file| environment.current_dir.join(file));
     let mut values = SerinValues::read_or_new(installed.as_deref())?;
     let ingress = IngressSetup::find(&AgentKey::new(&agent.namespace, &found.service), &all, &values);
-    let mut manifests = found.agent_files(&quality_gate, &ingress);
+    let mut manifests = found.agent_files(&quality_gate.gate, &ingress);
     let mut needs = found.needs(&manifests);
     if packaging == Packaging::Kustomization {
         manifests.push(kustomization(directory, &manifests));
@@ -112,11 +140,20 @@ fn plan_adoption(files: &TeamFiles<'_>, team: &TeamObjects, yaml: &YamlFiles) ->
     notes.extend(other_users(root, yaml, directory));
     notes.extend(of_policies);
     notes.extend(ingress.notes);
-    notes.extend(quality_gate.guess_note());
+    notes.extend(quality_gate.gate.guess_note());
     let added_source = if installed.is_some() { Some(source.name.as_str()) } else { None };
     let next_steps = ingress.first_step + &next_steps(&agent, &below(&source.path, AGENT_FILE), added_source, team);
     let check = PlannedCheck::Source { name: source.name };
-    Ok(InitPlan { agent, directory: source.path, new_files, edited_files: Vec::new(), notes, check, next_steps })
+    Ok(InitPlan {
+        agent,
+        directory: source.path,
+        new_files,
+        edited_files: Vec::new(),
+        notes,
+        check,
+        next_steps,
+        trial: quality_gate.trial,
+    })
 }
 
 /// The Deployment of the agent among the team's objects.
@@ -194,7 +231,7 @@ impl<'a> FoundDeployment<'a> {
             adopt_kinds: self.kinds().iter().filter(|kind| !defaults.adopts(kind)).map(kind_name).collect(),
             service_accounts: self.service_accounts(),
             skip: team.skip.clone(),
-            ..NewSource::of_clone(files.root, self.deployment.namespace())
+            ..source_of_clone(files.root, self.deployment.namespace())
         }
     }
 

@@ -5,11 +5,13 @@ use std::io::{self, IsTerminal as _};
 use serde_json::Value;
 
 use super::InitArgs;
-use super::layout::{DEPLOYERS, OTHER_WORKLOADS, why_unsupported};
+use crate::cli::commit::is_confirmed;
 use crate::cli::exit::{Failure, not_found, usage};
 use crate::cli::output::print_note;
 use crate::manifest::{DeploymentLinks, Diagnostic};
 use crate::object::{Kind, Object};
+use crate::setup::layout::{DEPLOYERS, OTHER_WORKLOADS, why_unsupported};
+use crate::setup::prefer;
 
 pub(super) fn choose_deployment<'a>(
     objects: &[&'a Object],
@@ -72,10 +74,28 @@ pub(super) fn choose_service(
     Ok((Some(service.name().to_owned()), (*port != service.spec()["ports"][0]).then(|| port["port"].clone())))
 }
 
-/// Keeps only the better choices, if there are any.
-pub(super) fn prefer<T>(choices: &mut Vec<T>, is_better: impl Fn(&T) -> bool) {
-    if choices.iter().any(&is_better) {
-        choices.retain(is_better);
+/// The `paths` from which a person says that the app is deployed.
+pub(super) fn choose_paths(paths: Vec<String>) -> Result<Vec<String>, Failure> {
+    let purpose = "so that a rollback may restore";
+    match &paths[..] {
+        [] => return Ok(paths),
+        [only] if is_confirmed(&format!("Does your tool deploy the app from {only}, {purpose} it?"))? => {
+            return Ok(paths);
+        }
+        [_] => return Ok(Vec::new()),
+        _ => {}
+    }
+    (1..).zip(&paths).for_each(|(number, path): (usize, _)| print_note(&format!("{number}. {path}")));
+    loop {
+        print_note(&format!(
+            "From which of these does your tool deploy the app, {purpose} them? Type their numbers, or none:"
+        ));
+        let answer = io::stdin().lines().next().and_then(Result::ok).unwrap_or_default();
+        let words = answer.split([' ', ',']).filter(|word| !["", "none"].contains(word));
+        let chosen = words.map(|word| paths.get(word.parse::<usize>().ok()?.checked_sub(1)?).cloned());
+        if let Some(chosen) = chosen.collect() {
+            return Ok(chosen);
+        }
     }
 }
 

@@ -5,21 +5,26 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use super::InitArgs;
-use super::files::{PlannedFile, in_directory, plain_objects, refuse_existing};
-use super::layout::below;
 use super::plan::{InitPlan, PlannedCheck};
-use super::quality_gate::QualityGate;
-use super::repository::TeamRepository;
+use super::quality_gate::{RunningApp, TestSubject};
+use super::rerun;
 use super::surroundings::read_live;
 use crate::api::preset::rollout_of;
-use crate::api::workload::workload_kind;
+use crate::api::workload::{account_of, stable_name};
 use crate::api::{AgentRuntime, Rollout, Step};
+use crate::cli::common::connect::connection;
 use crate::cli::exit::{ExitStatus, Failure, not_found, usage};
-use crate::decision::edit::{Blocked, edit_document, find_object};
+use crate::decision::edit::{Blocked, edit_document};
 use crate::ids::{AgentKey, TreePath, Weight};
+use crate::manifest::rules::Rules;
+use crate::manifest::workload::followed::join;
 use crate::object::{Kind, Object, ObjectKey};
 use crate::settings::{Environment, GivenSettings};
-use crate::text::some_of;
+use crate::setup::files::{PlannedFile, file_with, in_directory, plain_objects, refuse_existing};
+use crate::setup::layout::{YamlFiles, below, directory_of};
+use crate::setup::quality_gate::QualityGate;
+use crate::setup::quality_gate::manifests::without_tests;
+use crate::setup::repository::TeamRepository;
 
 const NEXT_STEPS: &str =
     "Next, review these files, run `serin check`, and push. New steps restart a rollout in progress.\n";
@@ -40,35 +45,27 @@ pub(super) fn plan(
     let (namespace, name) = name.split_once('/').unwrap_or((&args.namespace, name));
     let key = AgentKey::new(namespace, name);
     let wanted = ObjectKey::agent(&key);
-    let found = Vec::from_iter(
-        yaml.iter().filter_map(|(path, text)| Some((path, find_object(path, text, &wanted, namespace).ok()?))),
-    );
-    let (path, manifest) = match &found[..] {
-        [only] => only,
-        [] => {
-            return Err(
-                not_found(format!("{wanted} not found in a plain manifest")).hint("write --agent NAMESPACE/NAME")
-            );
-        }
-        several => {
-            return Err(usage(format!("{wanted} is in {}", some_of(several.iter().map(|(path, _)| path))))
-                .hint("name one directory"));
-        }
-    };
-    let directory = path.as_str().rsplit_once('/').map_or("", |(directory, _)| directory);
+    let (path, manifest) = file_with(yaml, &wanted)?.ok_or_else(|| {
+        not_found(format!("{wanted} not found in a plain manifest"))
+            .hint("write the name as NAMESPACE/NAME, and run the command in a directory above its manifest")
+    })?;
+    let directory = directory_of(path.as_str());
     let mut agent = manifest.object().clone();
     agent.set(&["metadata", "namespace"], namespace);
     let rollout = AgentRuntime::read(&agent).ok().and_then(|spec| spec.rollout);
     let rollout = rollout
         .ok_or_else(|| usage(format!("{wanted} has no valid `rollout`")).hint("add `rollout: {preset: safe}`"))?;
     let mut suffixes = Vec::new();
+    let is_rerun = rerun::is_rerun(args, yaml, &key)?;
     if args.quality_gate.has_judge() {
-        suffixes.extend(["questions", "answers"]);
+        suffixes.extend(["questions", "answers", "rules"]);
     }
     if args.quality_gate.has_prometheus() {
         suffixes.push("errors");
     }
-    refuse_existing(root, suffixes.iter().map(|suffix| below(directory, &format!("{name}-{suffix}.yaml"))))?;
+    if !is_rerun {
+        refuse_existing(root, suffixes.iter().map(|suffix| below(directory, &format!("{name}-{suffix}.yaml"))))?;
+    }
     let mut objects = plain_objects(yaml, namespace);
     let deployment = |objects: &[Arc<Object>], name: &str| {
         objects.iter().find(|object| object.key() == ObjectKey::new(Kind::DEPLOYMENT, namespace, name)).cloned()
@@ -77,31 +74,30 @@ pub(super) fn plan(
     if owner.is_none() && args.quality_gate.searches_prompt() && agent.at("/spec/workloadRef").is_some() {
         let live = read_live(namespace, given, environment);
         objects.extend(live.map_err(|failure| failure.hint("without a cluster, use --purpose or --prompt"))?.objects);
-        owner = deployment(&objects, &workload_kind(&agent).stable_name(name)).or_else(|| deployment(&objects, name));
+        owner = deployment(&objects, &stable_name(&agent)).or_else(|| deployment(&objects, name));
+    }
+
+    let subject = TestSubject { agent: &key, owner: owner.as_deref().unwrap_or(&agent), objects: &objects, app: None };
+    if is_rerun {
+        let joined = owner.as_deref().and_then(|deployment| with_pods(&agent, deployment, &objects));
+        let app = joined.as_ref().map(|agent| RunningApp { connection: connection(given, environment), agent });
+        return rerun::plan(&TestSubject { app: app.as_ref(), ..subject }, args, yaml);
     }
 
     // 2. Add the templates to its rollout.
-    let quality_gate = args.quality_gate.discover(&key, owner.as_deref().unwrap_or(&agent), &objects, None)?;
+    let discovered = args.quality_gate.discover(&subject)?;
+    let quality_gate = discovered.gate;
     let answers = answers_template(
         &quality_gate,
-        quality_gate
-            .protocol
-            .as_ref()
-            .map(|detected| detected.fields.clone())
-            .or_else(|| known_protocol(&rollout, namespace, &objects)),
+        quality_gate.protocol.clone().or_else(|| known_protocol(&rollout, namespace, &objects)),
     );
     let mut files = quality_gate.files(&rollout.steps);
     files.extend(answers.as_ref().map(QualityGate::file));
     let edited =
         with_analyses(manifest.object(), &rollout, answers.as_ref().map(Object::name), quality_gate.background());
-    let blocked = |why: Blocked| Failure::message(ExitStatus::Findings, why.to_string());
-    let mut edited_files = vec![PlannedFile::new(path.as_str(), manifest.replace(&edited).map_err(blocked)?)];
-    if let Some((path, text)) = yaml.get_key_value(&TreePath::new(below(directory, "kustomization.yaml"))) {
-        let list = |document: &mut Value| {
-            document["resources"] = with_items(&document["resources"], files.iter().map(|file| json!(file.path)));
-        };
-        edited_files.push(PlannedFile::new(path.as_str(), edit_document(path, text, 0, list).map_err(blocked)?));
-    }
+    let mut edited_files =
+        vec![PlannedFile::new(path.as_str(), manifest.replace(&edited).map_err(|why| blocked(&why))?)];
+    edited_files.extend(listed_in_kustomization(yaml, directory, &files)?);
     Ok(InitPlan {
         agent: key,
         directory: directory.to_owned(),
@@ -110,7 +106,36 @@ pub(super) fn plan(
         notes: Vec::new(),
         check: PlannedCheck::ByUser,
         next_steps: NEXT_STEPS.to_owned(),
+        trial: discovered.trial,
     })
+}
+
+fn blocked(why: &Blocked) -> Failure {
+    Failure::message(ExitStatus::Findings, why.to_string())
+}
+
+/// The kustomization of a `directory` with the new `files`, if it has one.
+pub(super) fn listed_in_kustomization(
+    yaml: &YamlFiles,
+    directory: &str,
+    files: &[PlannedFile],
+) -> Result<Option<PlannedFile>, Failure> {
+    let Some((path, text)) = yaml.get_key_value(&TreePath::new(below(directory, "kustomization.yaml"))) else {
+        return Ok(None);
+    };
+    let list = |document: &mut Value| {
+        document["resources"] = with_items(&document["resources"], files.iter().map(|file| json!(file.path)));
+    };
+    Ok(Some(PlannedFile::new(path.as_str(), edit_document(path, text, 0, list).map_err(|why| blocked(&why))?)))
+}
+
+/// A followed `agent` with the template of its Deployment, by which its pods are found.
+fn with_pods(agent: &Object, deployment: &Object, objects: &[Arc<Object>]) -> Option<Object> {
+    agent.at("/spec/workloadRef/follow")?;
+    let followed = ObjectKey::new(Kind::DEPLOYMENT, agent.namespace(), agent.name());
+    let followed = objects.iter().find(|object| object.key() == followed).map_or(deployment, AsRef::as_ref);
+    let service_accounts = Vec::from_iter(account_of(&followed.spec()["template"]).map(str::to_owned));
+    join(agent, followed, objects, &Rules { service_accounts, ..Rules::default() }).ok()
 }
 
 /// The settings of the agent's first test conversations, without their cases.
@@ -118,13 +143,12 @@ fn known_protocol(rollout: &Rollout, namespace: &str, objects: &[Arc<Object>]) -
     let keys = rollout.analyses().map(|(_, step)| ObjectKey::new(Kind::ROLLOUT_ANALYSIS, namespace, &step.template));
     let templates = keys.filter_map(|key| objects.iter().find(|it| it.key() == key));
     let mut metrics = templates.filter_map(|it| it.spec()["metrics"].as_array()).flatten();
-    let mut fields = metrics.find_map(|metric| metric["provider"]["conversation"].as_object())?.clone();
-    fields.remove("tests");
-    Some(fields.into())
+    metrics.find_map(|metric| metric["provider"].get("conversation")).map(without_tests)
 }
 
 fn answers_template(quality_gate: &QualityGate, protocol: Option<Value>) -> Option<Object> {
     let mut conversation = protocol.unwrap_or_default();
+    let rules = quality_gate.rules_metric(&conversation);
     json_patch::merge(&mut conversation, &quality_gate.tests()?);
     conversation["confirm"] = true.into();
     let mut metric = json!({
@@ -132,7 +156,7 @@ fn answers_template(quality_gate: &QualityGate, protocol: Option<Value>) -> Opti
         "provider": {"conversation": conversation},
     });
     json_patch::merge(&mut metric, &quality_gate.extent());
-    Some(quality_gate.template("answers", &metric))
+    Some(quality_gate.template("answers", &Vec::from_iter([metric].into_iter().chain(rules))))
 }
 
 /// The `agent` with a template for its `answers` before the first traffic, and one for `errors`.

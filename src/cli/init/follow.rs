@@ -7,27 +7,17 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use super::InitArgs;
-use super::advice::{helm_arguments, install_steps, pre_stop_note, two_version_notes};
-use super::agent::{RolloutPace, SCALED_PODS, agent_files, first_share};
-use super::choice::{choose_deployment, choose_service};
-use super::files::{PlannedFile, in_directory, kinds_in, plain_objects, refuse_existing};
-use super::istio::IngressSetup;
-use super::layout::{OWN_DIRECTORY, below};
+use super::choice::{choose_deployment, choose_paths, choose_service};
 use super::plan::{InitPlan, PlannedCheck};
-use super::policies::bypass_policies;
-use super::quality_gate::RunningApp;
-use super::repository::{TeamRepository, image_of};
-use super::revert_paths::ProposedPaths;
-use super::source::{FIRST_SOURCE, NewSource};
-use super::surroundings::{read_live, with_mesh_of_repository};
-use super::values::{ListedSource, SerinValues, SourceNeeds, TokenAccess, VALUES_FILE};
+use super::quality_gate::{RunningApp, TestSubject};
+use super::rerun;
+use super::surroundings::{read_live, source_of_clone, tool_namespaces, with_mesh_of_repository};
 use crate::api::deploy_tool::DeployTool;
 use crate::api::names::WORKLOAD_LABEL;
-use crate::api::workload::{AUTOSCALER_KINDS, account_of, floating_tags, service_key, unpinnable_images};
-use crate::cli::commit::is_confirmed;
+use crate::api::workload::{AUTOSCALER_KINDS, account_of, floating_tags, service_key, stable_name, unpinnable_images};
 use crate::cli::common::connect::connection;
 use crate::cli::common::exit::{ExitStatus, Failure, usage};
-use crate::cli::common::output::to_yaml;
+use crate::cli::common::output::{print_note, to_yaml};
 use crate::cli::common::rendered::read_rendered;
 use crate::ids::AgentKey;
 use crate::manifest::rules::Rules;
@@ -35,6 +25,16 @@ use crate::manifest::workload::DeploymentLinks;
 use crate::manifest::workload::followed::join;
 use crate::object::{ImageRef, Kind, Object, ObjectKey};
 use crate::settings::{Environment, GivenSettings};
+use crate::setup::advice::{helm_arguments, install_steps, pre_stop_note, two_version_notes};
+use crate::setup::agent::{RolloutPace, SCALED_PODS, agent_files, first_share};
+use crate::setup::files::{PlannedFile, file_with, in_directory, kinds_in, plain_objects, refuse_existing};
+use crate::setup::istio::IngressSetup;
+use crate::setup::layout::{OWN_DIRECTORY, below, files_in};
+use crate::setup::policies::bypass_policies;
+use crate::setup::repository::{TeamRepository, image_of};
+use crate::setup::revert_paths::ProposedPaths;
+use crate::setup::source::{FIRST_SOURCE, NewSource};
+use crate::setup::values::{ListedSource, SerinValues, SourceNeeds, TokenAccess, VALUES_FILE};
 use crate::text::{names_data_store, some_of};
 
 pub(super) fn plan(
@@ -62,7 +62,7 @@ pub(super) fn plan(
         None => None,
     };
     let mut values = SerinValues::read_or_new(installed.as_deref())?;
-    let origin = NewSource::of_clone(team.root, &agent.namespace);
+    let origin = source_of_clone(team.root, &agent.namespace);
     let existing = values.plain_source_in(&origin.repo);
     let installation = if existing.is_some() {
         Installed::WithSource
@@ -89,22 +89,32 @@ pub(super) fn plan(
     let directory = below(&source.path, &agent.namespace);
     let name = format!("{}.yaml", agent.name);
     let file = below(&directory, &name);
-    refuse_existing(team.root, [&file])?;
     let mut known = plain_objects(team.yaml, &agent.namespace);
     known.retain(|object| object.is_of(&Kind::PROVIDER));
     known.extend_from_slice(&neighbours.objects);
     let uses_cluster = args.rendered.is_none() || args.quality_gate.yes;
     let running = uses_cluster.then(|| RunningApp { connection: connection(given, environment), agent: &app.joined });
-    let quality_gate = args.quality_gate.discover(&agent, app.deployment, &known, running.as_ref())?;
+    let subject = TestSubject { agent: &agent, owner: app.deployment, objects: &known, app: running.as_ref() };
+    // Another source can have an agent with the same name.
+    let of_source = files_in(team.yaml, &source.path);
+    if rerun::is_rerun(args, &of_source, &agent)? {
+        // The followed Deployment can have a rejected prompt.
+        let stable = ObjectKey::new(Kind::DEPLOYMENT, &agent.namespace, stable_name(&app.manifest));
+        let owner = known.iter().find(|object| object.key() == stable).map_or(app.deployment, AsRef::as_ref);
+        return rerun::plan(&TestSubject { owner, ..subject }, args, &of_source);
+    }
+    refuse_existing(team.root, [&file])?;
+    let quality_gate = args.quality_gate.discover(&subject)?;
     let ingress = IngressSetup::find(&service_key(&app.joined), &neighbours.objects, &values);
     let pace = RolloutPace {
         share: first_share(app.pods.max(2)),
         may_register_pods: args.rendered.is_some() || neighbours.may_register_pods(),
     };
-    let manifests = agent_files(&name, app.deployment, &app.workload()?, pace, &quality_gate, &ingress);
+    let manifests = agent_files(&name, app.deployment, &app.workload()?, pace, &quality_gate.gate, &ingress);
 
     // 4. Let the source apply it.
     values.allow(&source, &app.needs(&manifests));
+    values.add_tool_namespaces(&source, &tool_namespaces(app.deployment, &neighbours.objects));
     // The chart adds the role by itself to a new release, and for `revertPaths`.
     if installed.is_some() && app.paths.is_empty() {
         values.request_follow_role();
@@ -120,6 +130,12 @@ pub(super) fn plan(
             some_of(&app.unconfirmed_paths)
         ));
     }
+    if let Some(tag) = team.missing_tag(app.deployment, &app.paths).filter(|_| !app.paths.is_empty()) {
+        notes.push(format!(
+            "no file in `revertPaths` has the live image tag {tag:?}, so a rollback may not revert a new image; \
+             add the file that sets it"
+        ));
+    }
     notes.extend(two_version_notes(app.deployment, &neighbours.objects));
     let mut rules = Rules::default();
     let isolation = neighbours.check(&app.joined, rules.test_traffic()).isolation;
@@ -127,7 +143,7 @@ pub(super) fn plan(
     rules.forwards_ports = values.forwards_ports();
     notes.extend(neighbours.check(&app.joined, rules.test_traffic()).warnings);
     notes.extend(ingress.notes);
-    notes.extend(quality_gate.guess_note());
+    notes.extend(quality_gate.gate.guess_note());
     if access == TokenAccess::ReadOnly {
         notes.push(format!(
             "with a read-only token, Serin rolls back the traffic, and you revert the commit; for automatic reverts, \
@@ -147,17 +163,17 @@ pub(super) fn plan(
         new_files.push(values.into_new_file("# Serin's Helm values.\n")?);
     }
 
-    let scale_down = how_to_scale_down(
-        team.replica_key(app.deployment, &app.paths, &app.unconfirmed_paths),
-        app.deployment,
-        app.autoscaler,
-    );
-    let next_steps = trial_step(&agent)
-        + &ingress.first_step
+    let key = team.replica_key(app.deployment, &app.paths, &app.unconfirmed_paths);
+    if key.is_none() {
+        notes.extend(team.chart_failures(app.deployment, &(&app.paths | &app.unconfirmed_paths)));
+    }
+    let scale_down = how_to_scale_down(key, team.has_fixed_replicas(&app.paths), app.deployment, app.autoscaler);
+    let next_steps = ingress.first_step
         + &next_steps(&agent, &file, installation, access, &scale_down)
-        + &verdict_step(app.deployment);
+        + &verdict_step(app.deployment)
+        + &trial_step(&agent, &file);
     let check = PlannedCheck::Source { name: source.name };
-    Ok(InitPlan { agent, directory, new_files, edited_files, notes, check, next_steps })
+    Ok(InitPlan { agent, directory, new_files, edited_files, notes, check, next_steps, trial: quality_gate.trial })
 }
 
 /// A Deployment that Serin can follow, with its files and its scale.
@@ -204,8 +220,11 @@ impl<'a> FoundApp<'a> {
         let joined =
             join(&manifest, deployment, all, &rules).map_err(|why| Failure::message(ExitStatus::Findings, why))?;
 
+        // A second run leaves the paths as they are.
+        let is_known = !matches!(file_with(team.yaml, &ObjectKey::agent(&agent)), Ok(None));
+        let proposed = team.revert_paths(deployment, all);
         let ProposedPaths { confirmed: paths, unconfirmed: unconfirmed_paths } =
-            ask_about(team.revert_paths(deployment, all))?;
+            if is_known { proposed } else { ask_about(proposed)? };
         let autoscaler = AUTOSCALER_KINDS.into_iter().rev().find_map(|kind| links.linked_to(&agent.name, kind).next());
         let (runtime, pods) = scale_of(deployment, autoscaler);
         manifest.merge(&json!({"spec": {"workloadRef": {"follow": {"revertPaths": paths}}, "runtime": runtime}}));
@@ -231,15 +250,14 @@ impl<'a> FoundApp<'a> {
     }
 }
 
-/// On a terminal, lets the user decide about each unconfirmed path.
+/// On a terminal, lets the user decide about the unconfirmed paths.
 fn ask_about(mut paths: ProposedPaths) -> Result<ProposedPaths, Failure> {
     if io::stdin().is_terminal() {
-        for path in std::mem::take(&mut paths.unconfirmed) {
-            if is_confirmed(&format!("Does your tool deploy the app from {path}, so that a rollback may restore it?"))?
-            {
-                paths.confirmed.insert(path);
-            }
+        if !paths.confirmed.is_empty() && !paths.unconfirmed.is_empty() {
+            print_note(&format!("found the app in {}", some_of(&paths.confirmed)));
         }
+        let unconfirmed = Vec::from_iter(std::mem::take(&mut paths.unconfirmed));
+        paths.confirmed.extend(choose_paths(unconfirmed)?);
     }
     Ok(paths)
 }
@@ -269,10 +287,11 @@ fn make_read_only(values: &mut SerinValues, source: &ListedSource, installed: In
     Ok(())
 }
 
-fn trial_step(AgentKey { namespace, name }: &AgentKey) -> String {
+fn trial_step(AgentKey { namespace, name }: &AgentKey, file: &str) -> String {
     format!(
-        "To test a change without installing Serin, pipe `helm template` or `kustomize build` to:\n     \
-         serin eval {name}-smoke -n {namespace} --rendered -\n\n"
+        "\nNext, adapt the tests in {file} to your agent.\n\
+         To try them without installing Serin, pipe `helm template` or `kustomize build` to:\n     \
+         serin eval {name}-smoke -n {namespace} --rendered -\n"
     )
 }
 
@@ -281,10 +300,7 @@ fn next_steps(agent: &AgentKey, file: &str, installed: Installed, access: TokenA
         TokenAccess::ReadOnly => format!("serin wait {agent} --in-cluster"),
         TokenAccess::Write => "serin wait".to_owned(),
     };
-    let push = format!(
-        "Adapt the tests in {file} to your agent. Commit the new files, and push.\n   \
-         Only Serin may apply that directory."
-    );
+    let push = format!("Commit the new files, and push. Only Serin may apply the directory of {file}.");
     let first_steps = if installed == Installed::WithSource {
         // A running source would refuse the agent until it has the new values.
         format!(
@@ -297,7 +313,7 @@ fn next_steps(agent: &AgentKey, file: &str, installed: Installed, access: TokenA
         format!("1. {push}\n2. {}", install_steps(installed != Installed::No, access))
     };
     format!(
-        "Next, in the root of the repository:\n{first_steps}\n\
+        "To guard each release, in the root of the repository:\n{first_steps}\n\
          3. Wait until Serin's pods serve beside yours. Continue only if this succeeds:\n     \
             {wait} --timeout 10m\n\
          4. {scale_down}\n   Push and deploy that. The agent is guarded when it is Healthy:\n     \
@@ -365,12 +381,17 @@ fn findings(
     found
 }
 
-fn how_to_scale_down(key: Option<String>, deployment: &Object, autoscaler: Option<&Object>) -> String {
+fn how_to_scale_down(key: Option<String>, is_fixed: bool, deployment: &Object, autoscaler: Option<&Object>) -> String {
     let autoscaler = autoscaler
         .map(|object| format!(", and remove {} (in most charts, `autoscaling.enabled: false`)", object.key()))
         .unwrap_or_default();
     match key {
         Some(key) => format!("Set {key} to 0{autoscaler}."),
+        None if is_fixed => format!(
+            "Set the replicas of {} to 0{autoscaler}.\n   \
+             No value of the chart does that. Edit its template, or patch the Deployment with a Helm post-renderer.",
+            deployment.key()
+        ),
         None => format!(
             "Set the replicas of {} to 0{autoscaler}.\n   \
              Serin could not confirm which value does that. Render your change, and check that it scales nothing else.",

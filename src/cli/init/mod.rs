@@ -5,46 +5,35 @@
 //! | File | Contents |
 //! |---|---|
 //! | `follow`, `existing`, `adopt` | the modes: `--follow`, `--agent`, and neither flag |
-//! | `files`, `layout`, `objects`, `repository`, `choice` | what the repository has |
-//! | `surroundings` | what the cluster has |
-//! | `detection` | the login and the protocol of the running app |
-//! | `revert_paths`, `replica_key`, `chart_trial` | the evidence for what `--follow` proposes |
-//! | `agent`, `quality_gate`, `istio` | the generated manifests |
-//! | `values`, `source`, `policies` | Serin's Helm values |
-//! | `plan`, `advice` | what is written and printed |
+//! | `rerun` | any mode, for an agent that already has drafted tests |
+//! | `objects`, `choice`, `surroundings` | what the repository and the cluster have |
+//! | `quality_gate` | talks to the running app, the judge and Prometheus |
+//! | `plan` | what is written and printed |
+//!
+//! `setup` generates the files.
 
 mod adopt;
-mod advice;
-mod agent;
-mod chart_trial;
 mod choice;
-mod detection;
 mod existing;
-mod files;
 mod follow;
-mod istio;
-mod layout;
 mod objects;
 mod plan;
-mod policies;
 mod quality_gate;
-mod replica_key;
-mod repository;
-mod revert_paths;
-mod source;
+mod rerun;
 mod surroundings;
-mod values;
 
 use std::path::{Path, PathBuf};
 
-use files::yaml_files;
 use quality_gate::QualityGateArgs;
-use repository::TeamRepository;
 
 use crate::cli::common::connect::repository_failure;
-use crate::cli::exit::{ExitStatus, Failure, usage};
+use crate::cli::exit::{ExitStatus, Failure, not_found, usage};
 use crate::git::checkout::Checkout;
 use crate::settings::{Environment, GivenSettings, setting_flags};
+use crate::setup::SetupError;
+use crate::setup::files::yaml_files;
+use crate::setup::layout::is_go_template;
+use crate::setup::repository::TeamRepository;
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -52,7 +41,8 @@ Examples:
   serin init                                   let Serin apply the chart, kustomization or manifests
   serin init deploy/bot -n shop -f prod.yaml   use a chart, with the flags from helm install
   serin init overlays/prod --deployment bot    select one of several Deployments
-  serin init --agent shop/bot --judge judge    add a judge to an existing agent";
+  serin init --follow --curl request.txt       derive the protocol from a working curl command
+  serin init --agent shop/bot --judge judge    add a judge to an agent, or update its rule tests";
 
 /// Flags of `serin init`.
 #[derive(Debug, clap::Args)]
@@ -119,6 +109,17 @@ pub(crate) struct InitArgs {
     quality_gate: QualityGateArgs,
 }
 
+impl From<SetupError> for Failure {
+    fn from(error: SetupError) -> Self {
+        match error {
+            SetupError::NotFound(why) => not_found(why),
+            SetupError::Invalid(why) => usage(why),
+            SetupError::Refused { why, hint } => usage(why).hint(hint),
+            SetupError::Internal(why) => Self::message(ExitStatus::Internal, why),
+        }
+    }
+}
+
 /// Writes the files, and checks them.
 pub(super) fn run(args: &InitArgs, given: &GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
     let here = &environment.current_dir;
@@ -134,12 +135,13 @@ pub(super) fn run(args: &InitArgs, given: &GivenSettings, environment: &Environm
 
     // With --agent, PATH selects one of several manifests of the agent.
     let searched = if args.agent.is_some() { named.as_str() } else { "" };
-    let yaml = yaml_files(&root, searched)?;
+    let mut yaml = yaml_files(&root, searched)?;
+    yaml.retain(|file, _| args.follow || !is_go_template(file));
     let repository = TeamRepository { root: &root, yaml: &yaml, named: &named, values: &values };
     let plan = match &args.agent {
         Some(name) => existing::plan(name, args, &repository, given, environment)?,
         None if args.follow => follow::plan(args, &repository, given, environment)?,
-        None => adopt::plan(args, &repository, environment)?,
+        None => adopt::plan(args, &repository, given, environment)?,
     };
     plan.write(&root, environment)
 }

@@ -8,8 +8,6 @@ use regex::bytes::Regex;
 use serde_json::Value;
 
 use super::InitArgs;
-use super::layout::{Packaging, from_own_directory};
-use super::source::NewChart;
 use crate::cli::common::connect::repository_failure;
 use crate::cli::common::overlay::load_checkout;
 use crate::cli::exit::{ExitStatus, Failure, usage};
@@ -22,6 +20,8 @@ use crate::object::{Kind, Object};
 use crate::reconcile::sources::LoadedCommit;
 use crate::settings::resolve::load;
 use crate::settings::{Environment, GivenSettings, SettingsUse, SourceOptions};
+use crate::setup::layout::{Packaging, from_own_directory};
+use crate::setup::source::NewChart;
 use crate::text::some_of;
 
 /// The API groups that are safe to apply. An unknown kind may be cluster-scoped, or start a task

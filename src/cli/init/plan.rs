@@ -4,8 +4,7 @@ use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::Path;
 
-use super::files::{PlannedFile, plain_objects, refuse_existing, yaml_files};
-use super::values::VALUES_FILE;
+use super::quality_gate::PendingTrial;
 use crate::cli::check::{self, CheckArgs, CheckFormat, FailOn};
 use crate::cli::common::gaps::gaps_of;
 use crate::cli::exit::{ExitStatus, Failure};
@@ -13,6 +12,8 @@ use crate::cli::output::{print_note, print_result};
 use crate::ids::AgentKey;
 use crate::object::{Object, ObjectKey};
 use crate::settings::{Environment, GivenSettings};
+use crate::setup::files::{PlannedFile, plain_objects, refuse_existing, yaml_files};
+use crate::setup::values::VALUES_FILE;
 
 /// The result of each mode. All paths start at the root of the repository.
 pub(super) struct InitPlan {
@@ -24,6 +25,8 @@ pub(super) struct InitPlan {
     pub(super) notes: Vec<String>,
     pub(super) check: PlannedCheck,
     pub(super) next_steps: String,
+    /// The drafts to try on stable, once the user can read them.
+    pub(super) trial: Option<PendingTrial>,
 }
 
 /// How the written files are checked.
@@ -37,16 +40,18 @@ pub(super) enum PlannedCheck {
 impl InitPlan {
     /// Writes the files, checks them and prints the next steps. Writes nothing if one of the new
     /// files exists.
-    pub(super) fn write(&self, root: &Path, environment: &Environment) -> Result<ExitStatus, Failure> {
+    pub(super) fn write(mut self, root: &Path, environment: &Environment) -> Result<ExitStatus, Failure> {
         refuse_existing(root, self.new_files.iter().map(|file| &file.path))?;
         let failure = |why: String| Failure::message(ExitStatus::Internal, why);
         for PlannedFile { path, text } in &self.new_files {
             create(&root.join(path), text).map_err(|error| failure(format!("cannot write {path}: {error}")))?;
             print_note(&format!("created {path}"));
         }
-        for PlannedFile { path, text } in &self.edited_files {
-            fs::write(root.join(path), text).map_err(|error| failure(format!("cannot update {path}: {error}")))?;
-            print_note(&format!("updated {path}"));
+        for file in &self.edited_files {
+            update(root, file)?;
+        }
+        if let Some(trial) = self.trial.take() {
+            trial.run(root, &self.directory)?;
         }
         for note in &self.notes {
             print_note(&format!("note: {note}"));
@@ -73,6 +78,16 @@ impl InitPlan {
         }
         Ok(())
     }
+}
+
+pub(super) fn update(root: &Path, PlannedFile { path, text }: &PlannedFile) -> Result<(), Failure> {
+    let failure = |error| Failure::message(ExitStatus::Internal, format!("cannot update {path}: {error}"));
+    if fs::read(root.join(path)).is_ok_and(|before| before == *text) {
+        return Ok(());
+    }
+    fs::write(root.join(path), text).map_err(failure)?;
+    print_note(&format!("updated {path}"));
+    Ok(())
 }
 
 fn create(file: &Path, text: &[u8]) -> io::Result<()> {

@@ -1,20 +1,32 @@
 //! Reads the objects around a Deployment that another tool applies.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 use std::sync::Arc;
 
-use super::files::plain_objects;
-use super::layout::YamlFiles;
-use crate::api::deploy_tool::DeployTool;
+use crate::api::deploy_tool::{DeployTool, ToolStatus, application_kind};
 use crate::api::neighbours::{Neighbours, kinds_for_init};
 use crate::api::routing::istio_hosts::ROOT_NAMESPACES;
 use crate::cli::common::connect::{cluster_failure, connect, connection, with_cluster_timeout};
 use crate::cli::common::exit::Failure;
 use crate::cli::common::runtime::single_thread_runtime;
+use crate::cli::common::user_git::{read_git, user_git};
 use crate::cluster::ClusterReader;
 use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::agent::neighbours::add_listed;
+use crate::reconcile::follow::live::applier_of;
 use crate::settings::{Environment, GivenSettings};
+use crate::setup::files::plain_objects;
+use crate::setup::layout::YamlFiles;
+use crate::setup::revert_paths::release_of;
+use crate::setup::source::NewSource;
+
+/// A source with the repository and the branch of the clone at `root`.
+pub(super) fn source_of_clone(root: &Path, default_namespace: &str) -> NewSource {
+    let git = |arguments: &[&str]| read_git(&mut user_git(root, arguments)).ok().filter(|answer| !answer.is_empty());
+    let origin = git(&["remote", "get-url", "origin"]);
+    NewSource::new(origin.as_deref(), git(&["branch", "--show-current"]).as_deref(), default_namespace)
+}
 
 /// The objects of a namespace that concern its Deployments, and those of the tools that apply them.
 pub(super) fn read_live(
@@ -26,14 +38,9 @@ pub(super) fn read_live(
     runtime.block_on(with_cluster_timeout(async {
         let cluster = connect(&connection(given, environment)).await?;
         let mut objects = cluster.list(&Kind::DEPLOYMENT, Some(namespace)).await.map_err(cluster_failure)?;
-        let releases = BTreeSet::from_iter(
-            objects.iter().filter_map(|object| DeployTool::of(object)).flat_map(DeployTool::into_keys),
-        );
+        objects.extend(read_releases(&cluster, &objects).await);
         objects.extend(cluster.list(&Kind::SERVICE, Some(namespace)).await.map_err(cluster_failure)?);
         objects.extend(cluster.list(&Kind::CONFIG_MAP, Some(namespace)).await.unwrap_or_default());
-        for key in releases {
-            objects.extend(cluster.get(&key).await.unwrap_or_default());
-        }
         // The others may not be installed, or not readable for this user.
         let mut neighbours = Neighbours { objects, ..Neighbours::default() };
         for kind in kinds_for_init().filter(|kind| *kind != Kind::SERVICE) {
@@ -43,6 +50,36 @@ pub(super) fn read_live(
         add_mesh(&cluster, namespace, &mut neighbours).await;
         Ok(neighbours)
     }))
+}
+
+/// The releases that apply these `deployments`, and their parents.
+async fn read_releases(cluster: &dyn ClusterReader, deployments: &[Arc<Object>]) -> Vec<Arc<Object>> {
+    let mut namespaces = Vec::new();
+    // The marks of Argo CD do not name its own namespace.
+    if deployments.iter().any(|deployment| DeployTool::may_be_argo_cd(deployment)) {
+        for application in cluster.list(&application_kind(), None).await.unwrap_or_default() {
+            if deployments.iter().any(|deployment| ToolStatus(&application).manages(&deployment.key())) {
+                namespaces.push(application.namespace().to_owned());
+            }
+        }
+        namespaces.dedup();
+    }
+    let mut releases = Vec::new();
+    for deployment in deployments {
+        if let Some(release) = applier_of(cluster, deployment, &namespaces).await {
+            releases.extend(applier_of(cluster, &release, &namespaces).await);
+            releases.push(release);
+        }
+    }
+    releases
+}
+
+/// The other namespaces that have the release of a `deployment`, or the parent of that.
+pub(super) fn tool_namespaces(deployment: &Object, live: &[Arc<Object>]) -> BTreeSet<String> {
+    let release = release_of(deployment, live);
+    let parent = release.and_then(|release| release_of(release, live));
+    let namespaces = release.into_iter().chain(parent).map(Object::namespace);
+    namespaces.filter(|namespace| *namespace != deployment.namespace()).map(str::to_owned).collect()
 }
 
 /// Adds the Istio objects. Few users may read other namespaces, so that is no error.

@@ -2,39 +2,36 @@
 //!
 //! | File | Contents |
 //! |---|---|
-//! | `protocol` | how to talk to the agent |
-//! | `questions`, `rehearsal` | what to ask it |
-//! | `error_rate` | what to measure in live traffic |
-//! | `manifests` | how all that is written |
+//! | `protocol`, `curl`, `shell_words` | how to talk to the agent |
+//! | `drafts` | what to ask it |
+//! | `trial` | tries the written drafts on stable |
 
-mod error_rate;
-mod manifests;
+mod curl;
+mod drafts;
 mod protocol;
-mod questions;
-mod rehearsal;
+mod shell_words;
+mod trial;
 
+use std::io::{self, IsTerminal as _};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use error_rate::{MAX_AGENT_NAME, POD_LABELS, RequestCounter};
 use serde_json::{Value, json};
 
 use crate::api::analysis::provider_text::{parse_url, without_secrets};
-use crate::cli::commit::is_confirmed;
-use crate::cli::common::conversations::{JUDGE_KEY, invalid, judge_model, read_prompt, secret};
+use crate::cli::common::conversations::invalid;
 use crate::cli::common::runtime::single_thread_runtime;
-use crate::cli::exit::{ExitStatus, Failure, not_found, usage};
-use crate::cli::init::detection::DetectedProtocol;
+use crate::cli::exit::{ExitStatus, Failure, not_found};
 use crate::cli::output::print_note;
 use crate::ids::AgentKey;
-use crate::manifest::workload::prompt::prompts_of;
-use crate::measure::conversation::{Judge, MAX_PROMPT_BYTES};
 use crate::measure::{HttpMetricSource, MetadataServices};
-use crate::object::{Kind, Object, ObjectKey};
+use crate::object::Object;
+use crate::setup::quality_gate::QualityGate;
+use crate::setup::quality_gate::error_rate::{self, MAX_AGENT_NAME, POD_LABELS, RequestCounter};
+use crate::setup::quality_gate::rule_file::RuleFile;
 
-pub(super) use manifests::QualityGate;
-use manifests::QuestionSet;
 pub(super) use protocol::RunningApp;
+pub(super) use trial::PendingTrial;
 
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Analyses")]
@@ -45,14 +42,19 @@ pub(super) struct QualityGateArgs {
     /// questions [default: with --follow, a pod of the app, through port forwarding]
     #[arg(long, value_name = "URL", group = "any_server")]
     url: Option<String>,
-    /// With --follow: send those messages to the pod without asking. Without a terminal, or with
-    /// --rendered, they are sent only with this flag
-    #[arg(short, long, requires = "follow")]
+    /// A curl command that the agent answers, or a file with one (- for stdin). Serin derives the
+    /// protocol from it, and sends its messages to --url, to the pod with --follow, or else to the
+    /// URL of the command
+    #[arg(long, value_name = "COMMAND", conflicts_with = "target", allow_hyphen_values = true)]
+    curl: Option<String>,
+    /// Send those messages without asking. Without a terminal, or with --rendered, a pod gets them
+    /// only with this flag
+    #[arg(short, long)]
     pub(super) yes: bool,
     /// Path of the chat API, or the model, agent or tool to test; repeat the flag to set both
     #[arg(long, value_name = "NAME", requires = "any_server")]
     target: Vec<String>,
-    /// OpenAI-compatible API of a judge that drafts test questions and compares candidate answers
+    /// OpenAI-compatible API of a judge that drafts tests and compares candidate answers
     /// with stable answers
     #[arg(long, value_name = "URL")]
     judge_url: Option<String>,
@@ -70,9 +72,34 @@ pub(super) struct QualityGateArgs {
     /// ConfigMaps]
     #[arg(long, value_name = "FILE", requires = "any_judge")]
     prompt: Option<PathBuf>,
+    /// Facts about a test account that drafted tests may use, such as its order numbers. They are
+    /// written to git
+    #[arg(long, value_name = "TEXT", requires = "any_judge")]
+    facts: Option<String>,
     /// Prometheus server that scrapes the pods; adds an error rate analysis
     #[arg(long, value_name = "URL")]
     prometheus: Option<String>,
+}
+
+/// The agent that gets the tests.
+pub(super) struct TestSubject<'a> {
+    pub(super) agent: &'a AgentKey,
+    /// What has the prompt: a Deployment, or the agent.
+    pub(super) owner: &'a Object,
+    /// They include the judge's Provider, and the ConfigMaps of the `owner`.
+    pub(super) objects: &'a [Arc<Object>],
+    pub(super) app: Option<&'a RunningApp<'a>>,
+}
+
+pub(super) struct DiscoveredGate {
+    pub(super) gate: QualityGate,
+    pub(super) trial: Option<PendingTrial>,
+}
+
+pub(super) struct RuleUpdate {
+    /// Of the current prompt.
+    pub(super) passages: Vec<String>,
+    pub(super) trial: Option<PendingTrial>,
 }
 
 impl QualityGateArgs {
@@ -88,51 +115,66 @@ impl QualityGateArgs {
         self.has_judge() && self.purpose.is_none() && self.prompt.is_none()
     }
 
-    /// Whether the user confirms the messages to the agent.
+    /// Whether the judge gets a prompt, and not only a purpose.
+    pub(super) fn drafts_rules(&self) -> bool {
+        self.searches_prompt() || self.prompt.is_some()
+    }
+
     fn asks(&self) -> bool {
-        self.url.is_none() && !self.yes
+        !self.yes && io::stdin().is_terminal()
     }
 
-    fn allows_questions(&self, count: usize) -> Result<bool, Failure> {
-        Ok(!self.asks() || is_confirmed(&format!("Try the {count} questions on that pod, which may call real tools?"))?)
-    }
-
-    /// Asks the servers that the flags name. The `objects` have the judge's Provider, and the
-    /// prompt of `owner`, which is a Deployment or the agent.
-    pub(super) fn discover(
-        &self,
-        agent: &AgentKey,
-        owner: &Object,
-        objects: &[Arc<Object>],
-        app: Option<&RunningApp<'_>>,
-    ) -> Result<QualityGate, Failure> {
-        let search =
-            QualityGateSearch { args: self, agent, objects, source: HttpMetricSource::new(MetadataServices::Refused) };
+    /// Asks the servers that the flags name.
+    pub(super) fn discover(&self, subject: &TestSubject<'_>) -> Result<DiscoveredGate, Failure> {
+        let search = QualityGateSearch::new(self, subject);
         let runtime = single_thread_runtime()?;
-        runtime.block_on(async {
-            let protocol = search.protocol(app).await?;
-            let mut quality_gate = QualityGate { agent: agent.clone(), protocol, errors: None, questions: None };
-            if let Some(address) = &self.prometheus {
-                check_address("--prometheus", address)?;
-                quality_gate.errors = Some((address.clone(), search.counter(address).await?));
-            }
-            // It comes last, because it costs money.
-            if self.has_judge() {
-                quality_gate.questions = Some(search.questions(owner, quality_gate.protocol.as_ref()).await?);
-            }
-            Ok(quality_gate)
-        })
+        let stable = runtime.block_on(search.protocol())?;
+        let protocol = stable.as_ref().map(|stable| stable.detected.fields.clone());
+        let mut gate = QualityGate { agent: subject.agent.clone(), protocol, errors: None, questions: None };
+        if let Some(address) = &self.prometheus {
+            check_address("--prometheus", address)?;
+            gate.errors = Some((address.clone(), runtime.block_on(search.counter(address))?));
+        }
+        // It comes last, because it costs money.
+        let drafted = self.has_judge().then(|| runtime.block_on(search.first_drafts())).transpose()?;
+        if let Some(secret) = stable.as_ref().and_then(|stable| stable.new_secret.as_ref()) {
+            curl::save_secret(secret)?;
+        }
+        let Some((questions, drafts)) = drafted else { return Ok(DiscoveredGate { gate, trial: None }) };
+        gate.questions = Some(questions);
+        Ok(DiscoveredGate { gate, trial: PendingTrial::new(runtime, search, stable, drafts) })
+    }
+
+    /// Adds tests for the new rules of the prompt to a `file`, which a `conversation` runs.
+    pub(super) fn update_rules(
+        &self,
+        subject: &TestSubject<'_>,
+        conversation: &Value,
+        file: &mut RuleFile,
+    ) -> Result<RuleUpdate, Failure> {
+        let search = QualityGateSearch::new(self, subject);
+        let runtime = single_thread_runtime()?;
+        let (passages, drafts) = runtime.block_on(search.further_drafts(file))?;
+        if drafts.rules.is_empty() {
+            return Ok(RuleUpdate { passages, trial: None });
+        }
+        let stable = runtime.block_on(search.known_protocol(conversation))?;
+        Ok(RuleUpdate { passages, trial: PendingTrial::new(runtime, search, stable, drafts) })
     }
 }
 
 struct QualityGateSearch<'a> {
     args: &'a QualityGateArgs,
     agent: &'a AgentKey,
-    objects: &'a [Arc<Object>],
+    subject: &'a TestSubject<'a>,
     source: HttpMetricSource,
 }
 
-impl QualityGateSearch<'_> {
+impl<'a> QualityGateSearch<'a> {
+    fn new(args: &'a QualityGateArgs, subject: &'a TestSubject<'a>) -> Self {
+        Self { args, agent: subject.agent, subject, source: HttpMetricSource::new(MetadataServices::Refused) }
+    }
+
     async fn counter(&self, address: &str) -> Result<RequestCounter, Failure> {
         if self.agent.name.len() > MAX_AGENT_NAME {
             return Err(invalid(
@@ -173,63 +215,6 @@ impl QualityGateSearch<'_> {
             }
         }
         Ok(found)
-    }
-
-    async fn questions(&self, owner: &Object, stable: Option<&DetectedProtocol>) -> Result<QuestionSet, Failure> {
-        let (QualityGateArgs { judge, judge_url, judge_model: model, purpose, .. }, key) =
-            (self.args, secret(std::env::var(JUDGE_KEY).ok()));
-        let (existing, new) = match (judge, judge_url, model) {
-            (Some(name), ..) => {
-                let wanted = ObjectKey::new(Kind::PROVIDER, &self.agent.namespace, name);
-                let found = self.objects.iter().find(|it| it.key() == wanted);
-                (Some(found.ok_or_else(|| not_found(format!("{wanted} not found in the manifests")))?.as_ref()), None)
-            }
-            (None, Some(url), Some(model)) => {
-                check_address("--judge-url", url)?;
-                let mut spec = json!({"type": "vllm", "model": model, "baseURL": url});
-                if key.is_some() {
-                    spec["type"] = "openai".into();
-                    spec["credential"]["secretRef"] =
-                        self.secret("judge", &format!("--from-literal=OPENAI_API_KEY=\"${JUDGE_KEY}\""));
-                }
-                (None, Some(manifests::own_object(self.agent, Kind::PROVIDER, "judge", "spec", spec)))
-            }
-            (None, ..) => return Err(usage("--judge-url needs --judge-model")),
-        };
-        let provider = existing.or(new.as_ref());
-        let client = Judge::new(&self.source, judge_model(provider, judge_url.as_deref(), None)?, key.as_deref())
-            .map_err(usage)?;
-        let drafted = questions::draft(&client, &self.description(owner)?).await;
-        let mut drafted = drafted.map_err(|why| Failure::message(ExitStatus::Unavailable, why))?;
-        match stable {
-            Some(stable) if self.args.allows_questions(drafted.questions.len())? => {
-                rehearsal::drop_refused(&stable.endpoint, &mut drafted.questions).await;
-            }
-            Some(_) | None => print_note("note: the questions were not tried on the agent; try them with `serin eval`"),
-        }
-        print_note("note: to let the judge check answers against stable's prompt, set `pairwise.includePrompt: true`");
-        let csv = drafted.to_csv();
-        let judge = provider.map(|it| it.name().to_owned()).unwrap_or_default();
-        Ok(QuestionSet { judge, provider: new, purpose: purpose.clone().unwrap_or(drafted.purpose), csv })
-    }
-
-    /// What the judge drafts questions from.
-    fn description(&self, owner: &Object) -> Result<String, Failure> {
-        let mut texts = Vec::from_iter(
-            self.args.purpose.clone().into_iter().chain(self.args.prompt.as_deref().map(read_prompt).transpose()?),
-        );
-        if self.args.searches_prompt() {
-            for (place, text) in prompts_of(owner, self.objects) {
-                print_note(&format!("sending {place} to the judge"));
-                texts.push(text);
-            }
-        }
-        let (text, hint) = (texts.join("\n\n"), "describe the agent with --purpose, or name a file with --prompt");
-        match text.trim().len() {
-            0 => Err(not_found(format!("no prompt of {} found", self.agent)).hint(hint)),
-            1..=MAX_PROMPT_BYTES => Ok(text),
-            _ => Err(usage(format!("the prompt is larger than {} KiB", MAX_PROMPT_BYTES / 1024)).hint(hint)),
-        }
     }
 
     /// Prints how to create a Secret with these `flags` of kubectl, and returns the reference.

@@ -1,0 +1,214 @@
+//! Derives the settings of a test from one request that works. Pure.
+//!
+//! A request does not show how the server links turns, so the result has several variants.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Map, Value, json};
+use url::{Url, form_urlencoded};
+
+use super::example_body::{BodyTemplate, CONVERSATION_ID};
+use super::openapi::{SESSION_FIELDS, plain};
+
+/// Headers of browsers and proxies, and those that Serin sets itself.
+const DROPPED_HEADERS: &str = "accept-encoding baggage cache-control connection content-length content-type dnt \
+    expect host pragma priority referer sentry-trace te traceparent tracestate upgrade-insecure-requests user-agent \
+    x-request-id";
+
+/// Any other header could be a credential.
+const PUBLIC_HEADERS: &str = "accept accept-language anthropic-version mcp-protocol-version origin x-requested-with";
+
+/// The endings of the names of credentials.
+const CREDENTIAL_ENDINGS: &str = "auth authorization credential jwt key passwd password pwd secret sig signature token";
+
+/// The beginnings of JSON Web Tokens, and of the keys of well-known vendors.
+const CREDENTIAL_STARTS: &str = "AIza AKIA eyJ ghp_ gsk_ hf_ sk- sk_ xox";
+
+const SHORTEST_KEY: usize = 20;
+
+/// The path segments that precede the ID of a conversation.
+const COLLECTIONS: [&str; 4] = ["threads", "sessions", "conversations", "chats"];
+
+/// How many leading segments of a path an Ingress may remove.
+const MAX_PREFIXES: usize = 2;
+
+/// A request that the agent answers.
+pub(crate) struct ExampleRequest {
+    pub(crate) method: String,
+    pub(crate) url: Url,
+    /// With names in lower case.
+    pub(crate) headers: Vec<(String, String)>,
+    pub(crate) body: ExampleBody,
+}
+
+pub(crate) enum ExampleBody {
+    None,
+    Json(Value),
+    Form(Vec<(String, String)>),
+}
+
+pub(crate) struct DerivedRequest {
+    /// Values of `conversation`, the most likely first, for each path that the server may have.
+    pub(super) guesses_by_path: Vec<Vec<Value>>,
+    /// The keys and values of the Secret.
+    pub(crate) credentials: BTreeMap<String, String>,
+    /// The fields of the body and the query that look like credentials. No guess has them.
+    pub(crate) omitted: Vec<String>,
+}
+
+impl DerivedRequest {
+    /// Whether a test would contain a `text`.
+    pub(crate) fn contains(&self, text: &str) -> bool {
+        self.guesses_by_path.iter().flatten().any(|guess| guess.to_string().contains(text))
+    }
+}
+
+impl ExampleRequest {
+    /// `may_lose_prefix`: the requests go to a pod, and not through the proxy that the URL names.
+    pub(crate) fn derive(&self, may_lose_prefix: bool) -> Result<DerivedRequest, String> {
+        let mut query = Value::from_iter(self.url.query_pairs().map(|(name, value)| (name, Value::from(value))));
+        let (encoding, mut body) = match &self.body {
+            ExampleBody::None => (None, Value::Null),
+            ExampleBody::Json(body) => (Some("body"), body.clone()),
+            ExampleBody::Form(fields) => (Some("form"), fields.iter().cloned().collect()),
+        };
+        let mut omitted = Vec::new();
+        remove_credentials(&mut body, &mut omitted);
+        remove_credentials(&mut query, &mut omitted);
+        // Azure Functions take their key in this parameter.
+        omitted.extend(query.as_object_mut().and_then(|fields| fields.remove("code")).map(|_| "code".to_owned()));
+
+        let template = BodyTemplate::of(if encoding.is_some() { &body } else { &query })?;
+        let (headers, credentials) = self.split_headers();
+        let (path, collection) = path_template(&self.url);
+        let guesses_at = |prefix: &str| {
+            let mut guesses = Vec::new();
+            for mut http in template.variants(collection.is_some()) {
+                let fields = http.remove("body").unwrap_or_default();
+                let path = path.strip_prefix(prefix).unwrap_or(&path);
+                let path = with_query(path, if encoding.is_some() { &query } else { &fields });
+                http.extend(encoding.map(|name| (name.to_owned(), fields)));
+                http.extend((self.method != "POST").then(|| ("method".to_owned(), self.method.as_str().into())));
+                http.extend((!headers.is_empty()).then(|| ("headers".to_owned(), headers.clone().into())));
+                guesses.push(json!({"protocol": "http", "path": path, "http": http}));
+            }
+            if let Some(collection) = collection.as_ref().and_then(|path| path.strip_prefix(prefix)) {
+                guesses.extend(opened(&guesses[0], collection));
+            }
+            if headers.is_empty() {
+                guesses.splice(0..0, as_chat_completion(&guesses[0]));
+            }
+            guesses
+        };
+        let prefixes = path.match_indices('/').map(|(end, _)| &path[..end]);
+        let prefixes = prefixes.take(if may_lose_prefix { MAX_PREFIXES + 1 } else { 1 });
+        Ok(DerivedRequest { guesses_by_path: prefixes.map(guesses_at).collect(), credentials, omitted })
+    }
+
+    /// The headers for git, and the keys of the Secret.
+    fn split_headers(&self) -> (Map<String, Value>, BTreeMap<String, String>) {
+        let is_in = |list: &str, name: &str| list.split(' ').any(|known| known == name);
+        let mut public = Map::new();
+        let mut secret = BTreeMap::new();
+        for (name, value) in &self.headers {
+            if is_in(DROPPED_HEADERS, name) || name.starts_with("sec-") || value == "*/*" || value.is_empty() {
+                continue;
+            }
+            if is_in(PUBLIC_HEADERS, name) {
+                public.insert(name.clone(), value.as_str().into());
+            } else if SESSION_FIELDS.iter().any(|field| plain(name).ends_with(field)) {
+                public.insert(name.clone(), CONVERSATION_ID.into());
+            } else if let Some(token) = value.strip_prefix("Bearer ").filter(|_| name == "authorization") {
+                secret.insert("token".to_owned(), token.to_owned());
+            } else {
+                secret.insert(format!("header.{name}"), value.clone());
+            }
+        }
+        (public, secret)
+    }
+}
+
+/// Whether a field or an environment variable with this name probably has a credential.
+pub(crate) fn names_credential(name: &str) -> bool {
+    let name = plain(name);
+    let singular = name.strip_suffix('s').unwrap_or(&name);
+    name == "pass" || CREDENTIAL_ENDINGS.split(' ').any(|ending| singular.ends_with(ending))
+}
+
+fn is_credential(name: &str, value: &Value) -> bool {
+    match value {
+        Value::String(text) => {
+            let is_one_word = text.len() >= SHORTEST_KEY && !text.contains(' ');
+            names_credential(name) || is_one_word && CREDENTIAL_STARTS.split(' ').any(|start| text.starts_with(start))
+        }
+        Value::Array(_) | Value::Object(_) => names_credential(name),
+        Value::Null | Value::Bool(_) | Value::Number(_) => false,
+    }
+}
+
+/// Removes the credentials at any depth, and adds their names to `omitted`.
+fn remove_credentials(value: &mut Value, omitted: &mut Vec<String>) {
+    match value {
+        Value::Object(fields) => fields.retain(|name, inner| {
+            let is_credential = is_credential(name, inner);
+            if is_credential {
+                omitted.push(name.clone());
+            } else {
+                remove_credentials(inner, omitted);
+            }
+            !is_credential
+        }),
+        Value::Array(items) => items.iter_mut().for_each(|item| remove_credentials(item, omitted)),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
+    }
+}
+
+/// The path with a placeholder for the ID of a conversation, and the part before that ID.
+fn path_template(url: &Url) -> (String, Option<String>) {
+    let mut segments = Vec::from_iter(url.path().split('/'));
+    let is_id = |pair: &[&str]| COLLECTIONS.contains(&pair[0]) && pair[1].contains(|c: char| c.is_ascii_digit());
+    let Some(index) = segments.windows(2).position(is_id) else { return (url.path().to_owned(), None) };
+    segments[index + 1] = CONVERSATION_ID;
+    (segments.join("/"), Some(segments[..=index].join("/")))
+}
+
+fn with_query(path: &str, query: &Value) -> String {
+    let encode = |text: &str| String::from_iter(form_urlencoded::byte_serialize(text.as_bytes()));
+    let mut pairs = Vec::new();
+    for (name, value) in query.as_object().into_iter().flatten() {
+        let value = value.as_str().unwrap_or_default();
+        let is_session = SESSION_FIELDS.contains(&&*plain(name));
+        let value = match value {
+            _ if is_session => CONVERSATION_ID.to_owned(),
+            "{{message}}" | "{{turnId}}" => value.to_owned(),
+            _ => encode(value),
+        };
+        pairs.push(format!("{}={value}", encode(name)));
+    }
+    if pairs.is_empty() { path.to_owned() } else { format!("{path}?{}", pairs.join("&")) }
+}
+
+/// A `guess` for a server that first creates each conversation in a `collection`.
+fn opened(guess: &Value, collection: &str) -> Vec<Value> {
+    let singular = collection.rsplit('/').next().unwrap_or_default().trim_end_matches('s');
+    let with_id = |field: String| {
+        let mut guess = guess.clone();
+        guess["http"]["open"] = json!({"path": collection, "body": {}});
+        guess["http"]["idPath"] = format!("{{.{field}}}").into();
+        guess
+    };
+    ["id".to_owned(), format!("{singular}_id"), format!("{singular}Id")].map(with_id).into()
+}
+
+/// The protocol `openai`, if it sends the same request as a `guess`.
+fn as_chat_completion(guess: &Value) -> Option<Value> {
+    let body = &guess["http"]["body"];
+    let is_plain = guess["path"].as_str()?.ends_with("/chat/completions")
+        && body["messages"] == json!(["{{history}}", {"role": "user", "content": "{{message}}"}])
+        && body.as_object()?.keys().all(|name| ["model", "messages", "stream"].contains(&name.as_str()));
+    let mut fields = json!({"protocol": "openai", "path": guess["path"], "model": body["model"].as_str()?});
+    if body["stream"] == true {
+        fields["openai"]["stream"] = true.into();
+    }
+    is_plain.then_some(fields)
+}

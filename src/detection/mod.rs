@@ -1,0 +1,148 @@
+//! Finds the login and the protocol of a running agent, and confirms them with a message.
+//!
+//! The agent may be serving users. So cheap requests come first, the OpenAPI document comes last,
+//! and a password is sent only a few times.
+//!
+//! | File | Contents |
+//! |---|---|
+//! | `recipe`, `recipes/` | the known servers |
+//! | `openapi`, `logins` | requests that a server describes |
+//! | `example`, `example_body` | requests like one that the user has sent |
+//! | `targets` | what to try, in which order |
+//! | `search`, `login_search`, `client` | tries it |
+
+mod client;
+mod example;
+mod example_body;
+mod login_search;
+mod logins;
+mod openapi;
+mod recipe;
+mod search;
+mod targets;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+pub(crate) use client::MESSAGE;
+use client::{ProbeClient, TurnMemory, read_query};
+pub(crate) use example::{DerivedRequest, ExampleBody, ExampleRequest, names_credential};
+use search::ProtocolSearch;
+use serde_json::Value;
+use tokio::time::Instant;
+
+use crate::measure::conversation::{AgentEndpoint, AgentServer};
+use crate::measure::{Credentials, HttpMetricSource};
+
+/// No attempt starts after this time. Each attempt can take a full conversation timeout.
+const TIME_LIMIT: Duration = Duration::from_secs(300);
+
+/// Asks a person for the index of one of several choices.
+pub(crate) type ChoicePrompt = fn(&[String]) -> Result<Option<usize>, String>;
+
+pub(crate) struct Detection<'a> {
+    pub(crate) source: &'a HttpMetricSource,
+    /// Its URL has no path.
+    pub(crate) server: AgentServer,
+    pub(crate) credentials: Arc<Credentials>,
+    pub(crate) agent: &'a str,
+    /// The path and the model or agent that the user has named.
+    pub(crate) path: String,
+    pub(crate) name: Option<&'a str>,
+    pub(crate) started: Instant,
+    /// Shows the progress.
+    pub(crate) note: fn(&str),
+    /// `None`: there is no terminal.
+    pub(crate) choose: Option<ChoicePrompt>,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum DetectionError {
+    #[error("{0}")]
+    Invalid(String),
+    #[error("--target {name:?} not found; the server has {known}")]
+    UnknownTarget { name: String, known: String },
+}
+
+pub(crate) struct DetectedProtocol {
+    /// Whether no test of its memory has ended with an error.
+    pub(crate) answers_two_turns: bool,
+    /// The fields of `conversation` that say how to talk to the agent.
+    pub(crate) fields: Value,
+    /// Says what Serin has picked, if the server has several targets.
+    pub(crate) choice: Option<String>,
+    client: ProbeClient,
+}
+
+impl DetectedProtocol {
+    /// The agent, with the current `fields`.
+    pub(crate) fn endpoint(&self) -> Result<AgentEndpoint, String> {
+        self.client.endpoint(&read_query(&self.fields)?)
+    }
+}
+
+impl Detection<'_> {
+    /// Searches among the known servers and formats. `None`: no guess has worked.
+    pub(crate) async fn run(&self) -> Result<Option<DetectedProtocol>, DetectionError> {
+        let mut detected = None;
+        if self.credentials.has_account() {
+            detected = login_search::search(self).await?;
+        }
+        if detected.is_none() {
+            detected = ProtocolSearch::new(self, self.client(&Value::Null)?).run().await?;
+        }
+        if let Some(DetectedProtocol { fields, client, answers_two_turns, .. }) = &mut detected {
+            let memory = client.test_memory(fields).await;
+            (self.note)(&memory.describe(fields));
+            *answers_two_turns = !matches!(memory, TurnMemory::Unknown(_));
+        }
+        Ok(detected)
+    }
+
+    /// Tries the variants of a request that is known to work, and prefers one with a memory.
+    pub(crate) async fn run_example(
+        &self,
+        example: &DerivedRequest,
+    ) -> Result<Option<DetectedProtocol>, DetectionError> {
+        let mut search = ProtocolSearch::new(self, self.client(&Value::Null)?);
+        let mut answers_two_turns = true;
+        let mut best: Option<(Value, TurnMemory)> = None;
+        for guesses in &example.guesses_by_path {
+            for guess in guesses {
+                let Some(fields) = search.first_answered(vec![guess.clone()]).await else { continue };
+                let memory = search.client.test_memory(&fields).await;
+                answers_two_turns &= !matches!(memory, TurnMemory::Unknown(_));
+                let is_kept = memory == TurnMemory::Kept;
+                if best.as_ref().is_none_or(|(_, known)| memory.rank() < known.rank()) {
+                    best = Some((fields, memory));
+                }
+                if is_kept {
+                    break;
+                }
+            }
+            if best.is_some() || search.has_found_route() {
+                break;
+            }
+        }
+        let Some((fields, memory)) = best else { return Ok(None) };
+        (self.note)(&memory.describe(&fields));
+        Ok(Some(DetectedProtocol { answers_two_turns, ..search.detected(fields, None) }))
+    }
+
+    /// Confirms the `fields` of an existing test.
+    pub(crate) async fn run_known(&self, fields: &Value) -> Result<Option<DetectedProtocol>, DetectionError> {
+        let mut search = ProtocolSearch::new(self, self.client(&fields["login"])?);
+        let is_confirmed = search.first_answered(vec![fields.clone()]).await.is_some();
+        Ok(is_confirmed.then(|| search.detected(fields.clone(), None)))
+    }
+
+    fn client(&self, login: &Value) -> Result<ProbeClient, DetectionError> {
+        ProbeClient::new(self, &self.credentials, login).map_err(DetectionError::Invalid)
+    }
+
+    fn is_out_of_time(&self) -> bool {
+        self.started.elapsed() > TIME_LIMIT
+    }
+}

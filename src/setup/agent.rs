@@ -1,0 +1,106 @@
+//! Fills in `agent.yaml`, which is a text template because its comments guide the user. Pure.
+
+use std::sync::LazyLock;
+
+use regex::{Captures, Regex};
+use serde_json::{Value, json};
+
+use super::files::PlannedFile;
+use super::istio::IngressSetup;
+use super::quality_gate::QualityGate;
+use crate::api::Step;
+use crate::decision::edit::render_object;
+use crate::ids::Weight;
+use crate::object::Object;
+use crate::settings::yaml_string;
+
+static PLACEHOLDER: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(
+        "NAMESPACE|NAME|WORKLOAD|SMOKE|EXTENT|CONDITION|PROTOCOL|TESTS|ANNOTATIONS\n|ROUTING\n|BACKGROUND\n|SHARE\n",
+    )
+    .expect("a valid pattern")
+});
+
+const DEFAULT_PROTOCOL: &str = r#"# This is a guess: no answer of your app has confirmed it.
+protocol: openai # POST /v1/chat/completions
+# For another API, see docs/reference/agent-servers.md in Serin's repository. For example:
+# protocol: http
+# path: /ask
+# http: { body: { question: "{{message}}" }, answerPath: "{.answer}" }"#;
+
+const DEFAULT_TESTS: &str = r"tests:
+  - description: answers at all
+    turns:
+      - message: Hello!
+        assert: [{ type: regex, value: '\S' }]";
+
+/// How many pods the steps of an autoscaled agent assume.
+pub(crate) const SCALED_PODS: u32 = 4;
+
+/// Proxies in the cluster learn of a new pod within a second or two.
+const SHORT_DELAY: &str = "  annotations:
+    serin.dev/registration-delay: 3s # remove this if a cloud load balancer targets the pods
+";
+
+/// What decides how long the generated steps take.
+#[derive(Clone, Copy)]
+pub(crate) struct RolloutPace {
+    /// The weight of the pause. `None`: there is no pause.
+    pub(crate) share: Option<Weight>,
+    /// Whether a load balancer targets the pods, or that is unknown.
+    pub(crate) may_register_pods: bool,
+}
+
+/// The file `name` with the AgentRuntime of a `deployment` and its tests, and the files of the
+/// `quality_gate`. `workload` has the first lines of the spec.
+pub(crate) fn agent_files(
+    name: &str,
+    deployment: &Object,
+    workload: &str,
+    pace: RolloutPace,
+    quality_gate: &QualityGate,
+    ingress: &IngressSetup,
+) -> Vec<PlannedFile> {
+    let of_conversation = |fields: Option<&Value>, default: &str| {
+        fields.map_or_else(|| default.to_owned(), render_object).trim_end().replace('\n', "\n          ")
+    };
+    let filled = PLACEHOLDER.replace_all(include_str!("agent.yaml"), |found: &Captures<'_>| match &found[0] {
+        "NAMESPACE" => yaml_string(deployment.namespace()),
+        "NAME" => yaml_string(deployment.name()),
+        "WORKLOAD" => workload.to_owned(),
+        "SMOKE" => format!("{}-smoke", deployment.name()),
+        "EXTENT" => render_object(&quality_gate.extent()).trim_end().replace('\n', "\n      "),
+        "CONDITION" => quality_gate.condition().to_owned(),
+        "PROTOCOL" => of_conversation(quality_gate.protocol.as_ref(), DEFAULT_PROTOCOL),
+        "TESTS" => of_conversation(quality_gate.tests().as_ref(), DEFAULT_TESTS),
+        "ANNOTATIONS\n" => if pace.may_register_pods { "" } else { SHORT_DELAY }.to_owned(),
+        "ROUTING\n" => match &ingress.traffic_routing {
+            Some(routing) => {
+                format!("    trafficRouting:\n      {}\n", render_object(routing).trim_end().replace('\n', "\n      "))
+            }
+            None => String::new(),
+        },
+        "BACKGROUND\n" => quality_gate
+            .background()
+            .map(|template| format!("    backgroundAnalysis: [{{ templateName: {template} }}]\n"))
+            .unwrap_or_default(),
+        _ => pace
+            .share
+            .map(|weight| format!("      - setWeight: {weight}\n      - {}\n", quality_gate.pause()))
+            .unwrap_or_default(),
+    });
+    let rule = ingress.destination_rule.clone().map(|rule| format!("---\n{}", render_object(&rule.into_value())));
+    let metric = quality_gate.rules_metric(&quality_gate.protocol.clone().unwrap_or(json!({"protocol": "openai"})));
+    let metric =
+        metric.map(|metric| format!("    - {}\n", render_object(&metric).trim_end().replace('\n', "\n      ")));
+    let text = format!("{filled}{}{}", metric.unwrap_or_default(), rule.unwrap_or_default());
+    let mut files = vec![PlannedFile::new(name, text)];
+    files.extend(quality_gate.files(pace.share.map(Step::SetWeight).as_slice()));
+    files
+}
+
+/// The weight of a quarter of the pods, rounded up to a whole pod. `None`: there is only one pod.
+pub(crate) fn first_share(pods: u32) -> Option<Weight> {
+    let candidate = pods.div_ceil(4);
+    (pods > 1).then(|| Weight::from_pods(candidate, pods - candidate))
+}

@@ -1,0 +1,20 @@
+//! The analyses that `serin init` derives from a running agent, a judge and Prometheus.
+//!
+//! | File | Contents |
+//! |---|---|
+//! | `drafting`, `questions`, `rules` | lets the judge draft the tests |
+//! | `passages`, `rule_file` | the parts of a prompt, and the file with their tests |
+//! | `rehearsal` | tries the drafts on stable |
+//! | `error_rate` | what to measure in live traffic |
+//! | `manifests` | how all that is written |
+
+pub(crate) mod drafting;
+pub(crate) mod error_rate;
+pub(crate) mod manifests;
+pub(crate) mod passages;
+pub(crate) mod questions;
+pub(crate) mod rehearsal;
+pub(crate) mod rule_file;
+pub(crate) mod rules;
+
+pub(crate) use manifests::QualityGate;

@@ -1,0 +1,79 @@
+//! Questions about the YAML files of the team's repository. Pure.
+
+use std::path::Path;
+
+use serde_json::Value;
+
+use super::layout::{YamlFiles, below, is_in};
+use crate::api::workload::{as_agent, pod_source};
+use crate::ids::TreePath;
+use crate::object::fields::changed_leaves;
+use crate::object::{Object, items};
+use crate::render::{CHART_FILE, KUSTOMIZATION_FILES, resolve, yaml_values};
+
+pub(crate) struct TeamRepository<'a> {
+    pub(crate) root: &'a Path,
+    pub(crate) yaml: &'a YamlFiles,
+    /// The directory that the user has named, or is in.
+    pub(crate) named: &'a str,
+    /// The values files that the user has named.
+    pub(crate) values: &'a [String],
+}
+
+impl TeamRepository<'_> {
+    pub(crate) fn is_chart(&self, directory: &str) -> bool {
+        self.yaml.contains_key(&TreePath::new(below(directory, CHART_FILE)))
+    }
+
+    /// The directory of the chart or the kustomization that has a `file`, or else the file.
+    pub(crate) fn unit_of(&self, file: &TreePath) -> String {
+        let is_unit = |directory: &&str| {
+            KUSTOMIZATION_FILES
+                .iter()
+                .chain(&[CHART_FILE])
+                .any(|name| self.yaml.contains_key(&TreePath::new(below(directory, name))))
+        };
+        file.as_str()
+            .rsplit_once('/')
+            .map(|(directory, _)| directory)
+            .filter(is_unit)
+            .unwrap_or(file.as_str())
+            .to_owned()
+    }
+
+    /// A `path` from the root of the repository, if it has manifests.
+    pub(crate) fn existing(&self, path: &str) -> Option<String> {
+        let path = resolve(&TreePath::new(""), path)?.to_string();
+        (!path.is_empty() && self.yaml.keys().any(|file| is_in(file.as_str(), &path))).then_some(path)
+    }
+
+    pub(crate) fn mentioning(&self, word: &str) -> impl Iterator<Item = &TreePath> {
+        self.yaml.iter().filter(move |(_, text)| String::from_utf8_lossy(text).contains(word)).map(|(file, _)| file)
+    }
+
+    pub(crate) fn documents(&self, file: &TreePath) -> Vec<Value> {
+        yaml_values(file, &self.yaml[file])
+    }
+
+    pub(crate) fn leaves(&self, file: &TreePath) -> Vec<(String, String)> {
+        self.documents(file)
+            .iter()
+            .flat_map(|it| changed_leaves(&Value::Null, it))
+            .map(|(key, [_, value])| (key, value))
+            .collect()
+    }
+}
+
+/// Whether a `document` is a manifest or a patch of a `deployment`, with its image. Kustomize can
+/// add a prefix and a suffix to its name.
+pub(crate) fn has_live_image(document: &Value, deployment: &Object) -> bool {
+    let mut containers = items(&document["spec"]["template"]["spec"]["containers"]);
+    document["kind"] == "Deployment"
+        && document["metadata"]["name"].as_str().is_some_and(|name| deployment.name().contains(name))
+        && containers.any(|container| container["image"] == image_of(deployment))
+}
+
+/// The image of the app's container.
+pub(crate) fn image_of(deployment: &Object) -> String {
+    pod_source(&as_agent(deployment)).template().and_then(|workload| workload.image()).unwrap_or_default().to_owned()
+}

@@ -1,0 +1,313 @@
+//! Serin's Helm values. All modes add their source and its permissions through this file.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
+
+use serde_json::{Value, json};
+
+use super::SetupError;
+use super::files::PlannedFile;
+use super::source::NewSource;
+use crate::decision::edit::{edit_document, read_documents};
+use crate::git::checkout::MAIN_BRANCH;
+use crate::git::{RepoAddress, is_same_repository};
+use crate::ids::TreePath;
+use crate::manifest::kind_name;
+use crate::manifest::rules::Rules;
+use crate::object::Kind;
+use crate::object::fields::slot;
+use crate::settings::parse_kind_rule;
+
+/// It is hidden, so that no source takes it for a manifest.
+pub(crate) const VALUES_FILE: &str = ".serin-values.yaml";
+
+/// The setting `build` for plain manifests.
+const NO_BUILD: &str = "none";
+
+/// The values stay JSON, so that the user's other settings are kept as they are.
+pub(crate) struct SerinValues(Value);
+
+/// A source in [`SerinValues`].
+pub(crate) struct ListedSource {
+    index: usize,
+    pub(crate) name: String,
+    pub(crate) path: String,
+}
+
+/// What Serin's git token must allow.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum TokenAccess {
+    ReadOnly,
+    Write,
+}
+
+/// What a source must allow for the new agent.
+pub(crate) struct SourceNeeds {
+    pub(crate) namespaces: BTreeSet<String>,
+    pub(crate) kinds: BTreeSet<Kind>,
+    pub(crate) service_accounts: Vec<String>,
+    pub(crate) revert_paths: BTreeSet<String>,
+}
+
+impl SerinValues {
+    /// The values in the `file` of an installation, or else those for a new installation.
+    pub(crate) fn read_or_new(file: Option<&Path>) -> Result<Self, SetupError> {
+        let Some(file) = file else {
+            return Ok(Self(json!({
+                "image": {"repository": "registry.example.com/serin"},
+                "uninstallCheck": true,
+                "settings": {"clusterName": "prod", "sources": []},
+            })));
+        };
+        let text =
+            fs::read(file).map_err(|error| SetupError::NotFound(format!("cannot read {}: {error}", file.display())))?;
+        let documents = read_documents(&TreePath::new(file.display().to_string()), &text)
+            .map_err(|error| SetupError::Invalid(error.render()))?;
+        let mut values = documents.into_iter().map(|document| document.into_value());
+        values.find(|document| document["settings"]["sources"].is_array()).map(Self).ok_or_else(|| {
+            SetupError::Refused {
+                why: format!("{} has no `settings.sources`", file.display()),
+                hint: "write it with `helm get values serin -n serin -o yaml`",
+            }
+        })
+    }
+
+    /// The first source with plain manifests in a repository.
+    pub(crate) fn plain_source_in(&self, repository: &str) -> Option<ListedSource> {
+        let index = self.sources().iter().position(|source| {
+            let is_here = source["repo"].as_str().is_some_and(|other| is_same_repository(other, repository));
+            is_here && is_plain(self.setting(source, "build"))
+        })?;
+        Some(self.listed(index))
+    }
+
+    /// `name`, with a number if a source has this name.
+    pub(crate) fn free_name(&self, name: &str) -> String {
+        first_free(name, |name| self.sources().iter().any(|source| source["name"] == name))
+    }
+
+    /// `path`, with a number if a source has this path, or if `new` would contain another source.
+    pub(crate) fn free_path(&self, path: &str, new: &NewSource) -> String {
+        first_free(path, |path| {
+            self.sources().iter().any(|source| {
+                let is_inside = Path::new(directory_of(source).as_str()).starts_with(path);
+                source["path"] == path || (is_inside && has_branch_of(source, new))
+            })
+        })
+    }
+
+    /// # Errors
+    /// If another source has some of the same files, because the settings refuse that.
+    pub(crate) fn add_source(&mut self, mut new: NewSource) -> Result<ListedSource, SetupError> {
+        let directory = TreePath::normal(&new.path);
+        let overlaps = |source: &Value| has_branch_of(source, &new) && directory_of(source).overlaps(&directory);
+        if let Some(index) = self.sources().iter().position(overlaps) {
+            let other = self.listed(index).name;
+            let why = format!("source {other:?} already contains files of ./{directory}, so nothing was written");
+            let hint = "give that source another `path`, or add the agent to it by hand";
+            return Err(SetupError::Refused { why, hint });
+        }
+        if new.build.is_none() && !is_plain(&self.0["settings"]["defaults"]["build"]) {
+            new.build = Some(NO_BUILD);
+        }
+        let index = self.sources().len();
+        add_items(&mut self.0["settings"]["sources"], [json!(new)]);
+        Ok(self.listed(index))
+    }
+
+    /// Extends each list that would refuse the new agent.
+    pub(crate) fn allow(&mut self, source: &ListedSource, needs: &SourceNeeds) {
+        self.extend_list(source, "serviceAccounts", &needs.service_accounts);
+        self.extend_list(source, "revertPaths", &needs.revert_paths);
+
+        // Without these two lists, all namespaces are watched and allowed.
+        if let Some(watched) = self.0.pointer_mut("/settings/kubernetes/namespaces")
+            && !watched.is_null()
+        {
+            add_items(watched, needs.namespaces.iter().map(|namespace| json!(namespace)));
+        }
+        if !self.list(source, "namespaces").is_null() {
+            self.extend_list(source, "namespaces", &needs.namespaces);
+        }
+
+        let defaults = Rules::default();
+        if self.list(source, "kinds").is_null() && !needs.kinds.iter().all(|kind| defaults.grants_kind(kind)) {
+            self.extend_list(source, "kinds", &Vec::from_iter(defaults.kinds.iter().map(ToString::to_string)));
+        }
+        if let Some(allowed) = self.list(source, "kinds").as_array() {
+            let rules = Vec::from_iter(allowed.iter().filter_map(|rule| parse_kind_rule(rule.as_str()?).ok()));
+            let refused = needs.kinds.iter().filter(|kind| !rules.iter().any(|rule| rule.matches(kind)));
+            let names = Vec::from_iter(refused.map(kind_name));
+            self.extend_list(source, "kinds", &names);
+        }
+    }
+
+    /// Lets Serin find and read the objects of Flux or Argo CD in these `namespaces`.
+    pub(crate) fn add_tool_namespaces(&mut self, source: &ListedSource, namespaces: &BTreeSet<String>) {
+        self.extend_list(source, "toolNamespaces", namespaces);
+    }
+
+    /// Turns off all pushes of a source, and the status branches of all.
+    pub(crate) fn make_read_only(&mut self, source: &ListedSource) {
+        self.0["settings"]["sources"][source.index]["decisions"] = false.into();
+        *slot(&mut self.0, "/settings/statusBranch/enabled") = false.into();
+    }
+
+    pub(crate) fn has_status_branch(&self) -> bool {
+        self.0["settings"]["statusBranch"]["enabled"] != false
+    }
+
+    pub(crate) fn access_of(&self, source: &ListedSource) -> TokenAccess {
+        let decides = *self.setting(&self.sources()[source.index], "decisions") != false;
+        if decides || self.has_status_branch() { TokenAccess::Write } else { TokenAccess::ReadOnly }
+    }
+
+    /// Adds the permissions to apply these kinds.
+    pub(crate) fn grant<'a>(&mut self, kinds: impl Iterator<Item = &'a Kind>) {
+        add_items(slot(&mut self.0, "/rbac/rules"), kinds.map(rule_for));
+    }
+
+    /// Asks for the role that followed Deployments need, unless the values decide about it.
+    pub(crate) fn request_follow_role(&mut self) {
+        let setting = slot(&mut self.0, "/rbac/follow");
+        if setting.is_null() {
+            *setting = true.into();
+        }
+    }
+
+    /// Asks for the role that the warnings about related objects need.
+    pub(crate) fn request_neighbours_role(&mut self) {
+        *slot(&mut self.0, "/rbac/neighbours") = true.into();
+    }
+
+    /// Turns port forwarding on. `false`: the values already decide about it.
+    pub(crate) fn request_port_forwarding(&mut self) -> bool {
+        let setting = slot(&mut self.0, "/settings/portForward");
+        let is_unset = setting.is_null();
+        if is_unset {
+            *setting = true.into();
+        }
+        is_unset
+    }
+
+    pub(crate) fn forwards_ports(&self) -> bool {
+        self.0["settings"]["portForward"] == true
+    }
+
+    /// With `mesh: never`, Serin has no permissions for Istio objects.
+    pub(crate) fn allows_istio(&self) -> bool {
+        self.0["settings"]["mesh"] != "never"
+    }
+
+    pub(crate) fn refuses_follow_role(&self) -> bool {
+        self.0["rbac"]["follow"] == false
+    }
+
+    /// A new [`VALUES_FILE`] that begins with the comment `header`.
+    pub(crate) fn into_new_file(self, header: &str) -> Result<PlannedFile, SetupError> {
+        let text = serde_saphyr::to_string(&self.0).map_err(|error| SetupError::Internal(error.to_string()))?;
+        Ok(PlannedFile::new(VALUES_FILE, format!("{header}{text}")))
+    }
+
+    /// An edit of the [`VALUES_FILE`] in `root` that keeps its comments.
+    pub(crate) fn into_edited_file(self, root: &Path) -> Result<PlannedFile, SetupError> {
+        let failure = |why: String| SetupError::Internal(format!("cannot update {VALUES_FILE}: {why}"));
+        let text = fs::read(root.join(VALUES_FILE)).map_err(|error| failure(error.to_string()))?;
+        let edited = edit_document(&TreePath::new(VALUES_FILE), &text, 0, |old| *old = self.0);
+        Ok(PlannedFile::new(VALUES_FILE, edited.map_err(|why| failure(why.to_string()))?))
+    }
+
+    fn sources(&self) -> &[Value] {
+        self.0["settings"]["sources"].as_array().map(Vec::as_slice).unwrap_or_default()
+    }
+
+    fn listed(&self, index: usize) -> ListedSource {
+        let source = &self.sources()[index];
+        ListedSource { index, name: text_of(&source["name"]), path: text_of(&source["path"]) }
+    }
+
+    /// A source's own setting, or else that of `defaults`.
+    fn setting<'a>(&'a self, source: &'a Value, field: &str) -> &'a Value {
+        if source[field].is_null() { &self.0["settings"]["defaults"][field] } else { &source[field] }
+    }
+
+    fn list(&self, source: &ListedSource, field: &str) -> &Value {
+        self.setting(&self.sources()[source.index], field)
+    }
+
+    /// A source's own list replaces that of `defaults`, so it starts as a copy. `defaults` stays as
+    /// it is, because other sources must not gain permissions.
+    fn extend_list<'a>(&mut self, source: &ListedSource, field: &str, items: impl IntoIterator<Item = &'a String>) {
+        let mut list = self.list(source, field).clone();
+        for item in items {
+            add_items(&mut list, [json!(item)]);
+        }
+        if list != *self.list(source, field) {
+            self.0["settings"]["sources"][source.index][field] = list;
+        }
+    }
+}
+
+/// The settings read an unquoted number as a string too.
+fn text_of(setting: &Value) -> String {
+    match setting {
+        Value::Null => String::new(),
+        Value::String(text) => text.clone(),
+        other => other.to_string(),
+    }
+}
+
+fn is_plain(build: &Value) -> bool {
+    build.is_null() || *build == NO_BUILD
+}
+
+fn directory_of(source: &Value) -> TreePath {
+    TreePath::normal(&text_of(&source["path"]))
+}
+
+/// Whether both sources read the same branch on the same server.
+fn has_branch_of(source: &Value, new: &NewSource) -> bool {
+    let parse = |address: &str| RepoAddress::parse(address, Path::new("/")).ok();
+    let Some(repository) = source["repo"].as_str().and_then(parse) else { return false };
+    let is_pinned = !source["tag"].is_null() || !source["commit"].is_null();
+    let branch = source["branch"].as_str().unwrap_or(MAIN_BRANCH);
+    !is_pinned && branch == new.branch && parse(&new.repo).is_some_and(|other| other.is_same_repository(&repository))
+}
+
+/// The first of `start`, `start-2`, `start-3` and so on that is not taken.
+fn first_free(start: &str, is_taken: impl Fn(&str) -> bool) -> String {
+    let mut name = start.to_owned();
+    let mut number = 1;
+    while is_taken(&name) {
+        number += 1;
+        name = format!("{start}-{number}");
+    }
+    name
+}
+
+/// Appends the items that a list lacks.
+fn add_items(list: &mut Value, new: impl IntoIterator<Item = Value>) {
+    let mut items = match list.take() {
+        Value::Array(items) => items,
+        Value::Null => Vec::new(),
+        one => vec![one],
+    };
+    for item in new {
+        if !items.contains(&item) {
+            items.push(item);
+        }
+    }
+    *list = items.into();
+}
+
+/// The permissions for a kind. Its plural follows the convention of Kubernetes.
+fn rule_for(kind: &Kind) -> Value {
+    let name = kind.kind.to_lowercase();
+    let plural = match name.strip_suffix('y').filter(|stem| !stem.ends_with(['a', 'e', 'o'])) {
+        Some(stem) => format!("{stem}ies"),
+        None if name.ends_with('s') => format!("{name}es"),
+        None => format!("{name}s"),
+    };
+    json!({"apiGroups": [kind.group], "resources": [plural], "verbs": ["get", "list", "watch", "create", "patch", "delete"]})
+}
