@@ -127,6 +127,7 @@ pub(crate) enum Reason {
     StableNotAnswering,
     StableFailsTests,
     ReferenceLost,
+    DeployFailed,
     Stable,
     Reverting,
     Rejected,

@@ -25,6 +25,7 @@ pub(crate) mod conditions;
 pub mod crds;
 pub(crate) mod deploy_tool;
 pub mod duration;
+pub(crate) mod inherited;
 pub mod names;
 pub(crate) mod neighbours;
 pub(crate) mod other_tools;
@@ -34,6 +35,7 @@ pub(crate) mod references;
 pub(crate) mod routing;
 pub(crate) mod switches;
 pub(crate) mod version;
+pub(crate) mod waiver;
 pub(crate) mod workload;
 
 pub use crate::released::condition::{self, ConditionType, Reason};

@@ -22,6 +22,9 @@ pub const MANAGED_BY_LABEL: (&str, &str) = ("app.kubernetes.io/managed-by", "omn
 /// Label on the pods of an agent: its name.
 pub const AGENT_LABEL: &str = "app.kubernetes.io/instance";
 
+/// Marks a canary Deployment that stays only until its pods have terminated.
+pub(crate) const RETIRED_ANNOTATION: &str = "serin.dev/retired";
+
 /// Annotation on an AgentRuntime: the runtime answers without a model, for tests.
 pub const MOCK_PROVIDER_ANNOTATION: &str = "omnia.altairalabs.ai/mock-provider";
 
@@ -59,6 +62,8 @@ pub(crate) const SUSPEND_REASON_ANNOTATION: &str = "serin.dev/suspend-reason";
 pub(crate) const AFTER_TESTS_ANNOTATION: &str = "serin.dev/promote-after-tests";
 /// Annotation on AgentRuntimes: the rollout whose rejected version starts again.
 pub(crate) const RETRY_ANNOTATION: &str = "serin.dev/retry";
+/// Annotation on AgentRuntimes: the tests that one version need not pass.
+pub(crate) const ACCEPT_ANNOTATION: &str = "serin.dev/accept";
 /// Annotation on a followed Deployment: the commit that its tool has applied.
 pub(crate) const REVISION_ANNOTATION: &str = "serin.dev/revision";
 /// The readiness gate of the candidate pods of a followed Deployment.

@@ -5,7 +5,9 @@
 
 use serde_json::{Value, json};
 
-use crate::api::names::{AFTER_TESTS_ANNOTATION, PROMOTE_ANNOTATION, RESUME_ANNOTATION, RETRY_ANNOTATION};
+use crate::api::names::{
+    ACCEPT_ANNOTATION, AFTER_TESTS_ANNOTATION, PROMOTE_ANNOTATION, RESUME_ANNOTATION, RETRY_ANNOTATION,
+};
 use crate::api::version::{Edit, OnEdit, Version};
 use crate::api::workload::{as_agent, with_template_of, workload_kind};
 use crate::ids::{AgentKey, TreePath};
@@ -82,7 +84,8 @@ pub fn plan_object(decision: &Decision, agent: &Object) -> PlannedObject {
     let mut planned = decision.outcome.kind().plan(decision, agent);
     if let PlannedObject::Changed(agent) = &mut planned {
         // These annotations were for the rollout that the decision ends.
-        for name in [RESUME_ANNOTATION, PROMOTE_ANNOTATION, AFTER_TESTS_ANNOTATION, RETRY_ANNOTATION] {
+        for name in [RESUME_ANNOTATION, PROMOTE_ANNOTATION, AFTER_TESTS_ANNOTATION, RETRY_ANNOTATION, ACCEPT_ANNOTATION]
+        {
             agent.remove_annotation(name);
         }
     }

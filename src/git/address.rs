@@ -285,6 +285,13 @@ fn percent_decoded(text: &str) -> String {
     percent_decode_str(text).decode_utf8_lossy().into_owned()
 }
 
+/// Whether two addresses can name the same repository. A repository may have one address for https
+/// and one for ssh.
+pub(crate) fn is_same_repository(a: &str, b: &str) -> bool {
+    let [a, b] = [a, b].map(|address| RepoAddress::parse(address, Path::new("/")));
+    matches!((a, b), (Ok(a), Ok(b)) if a.has_path_of(&b))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

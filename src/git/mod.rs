@@ -34,8 +34,8 @@ pub mod simulated;
 pub mod working_tree;
 
 pub use access::{Access, Proxy, Secret, SecretLocation, TokenScheme};
-pub(crate) use address::Protocol;
 pub use address::{AddressError, RepoAddress};
+pub(crate) use address::{Protocol, is_same_repository};
 pub use command::NetworkLimits;
 pub(crate) use command::{ChildFailure, run as run_limited};
 pub(crate) use commit::trailer_of;

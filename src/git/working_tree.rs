@@ -83,6 +83,8 @@ pub struct WorkingTree {
     root: PathBuf,
     /// `None`: there is no repository.
     ignored: Option<IgnoredPaths>,
+    /// Whether a listing continues after an inner directory that cannot be read.
+    skips_unreadable: bool,
 }
 
 impl WorkingTree {
@@ -96,11 +98,12 @@ impl WorkingTree {
         if discovered.as_ref().is_err_and(has_unknown_format)
             && let Some(root) = here.ancestors().find(|directory| directory.join(".git").exists())
         {
-            return Ok(Self { root: root.to_path_buf(), ignored: Some(IgnoredPaths::listed_by_git(root)) });
+            let ignored = Some(IgnoredPaths::listed_by_git(root));
+            return Ok(Self { root: root.to_path_buf(), ignored, skips_unreadable: false });
         }
         let repository = opened(&here, discovered)?.filter(|found| !found.is_bare());
         let root = repository.as_ref().and_then(Repository::workdir).map_or(here, canonical);
-        Ok(Self { root, ignored: repository.map(IgnoredPaths::Asked) })
+        Ok(Self { root, ignored: repository.map(IgnoredPaths::Asked), skips_unreadable: false })
     }
 
     /// Whether the directory is the root of a repository.
@@ -140,6 +143,10 @@ impl WorkingTree {
         }
     }
 
+    pub(crate) fn skipping_unreadable(self) -> Self {
+        Self { skips_unreadable: true, ..self }
+    }
+
     fn descend(
         &self,
         directory: &Path,
@@ -166,7 +173,10 @@ impl WorkingTree {
             } else if kind.is_dir() && self.is_repository() && place.join(".git").exists() {
                 listing.skipped.insert(name, SkippedEntry::Submodule);
             } else if kind.is_dir() {
-                self.descend(&place, ignored, depth + 1, listing)?;
+                match self.descend(&place, ignored, depth + 1, listing) {
+                    Err(WorkingTreeError::Read { .. }) if self.skips_unreadable => {}
+                    result => result?,
+                }
             } else if kind.is_file() {
                 listing.files.insert(name, place);
             }

@@ -71,7 +71,7 @@ impl CandidateVersion {
 
     pub(super) fn to_successor(&self) -> candidates::CandidateVersion {
         convert!(self into candidates::CandidateVersion {
-            digest, title, version, pinned_version; has_new_image: None
+            digest, title, version, pinned_version; has_new_image: None, commit: None
         })
     }
 }
@@ -87,7 +87,7 @@ impl RejectedCandidate {
     pub(super) fn to_successor(&self) -> candidates::RejectedCandidate {
         convert!(self into candidates::RejectedCandidate {
             rollout, reason, detail, metrics, at, commit, removed_by;
-            candidate: self.candidate.to_successor(), failed_step: None
+            candidate: self.candidate.to_successor(), failed_step: None, explanation: None
         })
     }
 }

@@ -30,7 +30,7 @@ impl TestedCases {
     }
 
     fn to_successor(&self) -> cases::TestedCases {
-        convert!(self into cases::TestedCases { total, passed, failed; confirmation: None })
+        convert!(self into cases::TestedCases { total, passed, failed; ..cases::TestedCases::default() })
     }
 }
 
@@ -68,7 +68,7 @@ impl TakenMeasurement {
     pub(super) fn to_successor(&self) -> measurements::TakenMeasurement {
         convert!(self into measurements::TakenMeasurement {
             at, value, passed, warnings, evidence;
-            cases: self.cases.as_ref().map(TestedCases::to_successor), pairwise: None
+            cases: self.cases.as_ref().map(TestedCases::to_successor), pairwise: None, transcripts: Vec::new()
         })
     }
 }

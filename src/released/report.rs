@@ -177,7 +177,7 @@ impl AgentView {
         let mut view = convert!(self into view::AgentView {
             health, next, pods, unready_pods, steps, decisions, has_history;
             metrics: self.metrics.iter().map(MetricHistory::to_successor).collect(),
-            status: self.status.to_successor(), pause_ends_at: None
+            status: self.status.to_successor(), pause_ends_at: None, names: std::collections::BTreeMap::new()
         });
         change(&mut view);
         *self = Self::of(&view);

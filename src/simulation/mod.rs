@@ -8,7 +8,7 @@
 mod run;
 pub mod scenario;
 pub(crate) mod scenario_file;
-mod timeline;
+pub(crate) mod timeline;
 pub(crate) mod tool;
 
 use std::collections::BTreeMap;
@@ -50,7 +50,7 @@ use crate::workload::WorkloadSettings;
 
 pub use crate::released::controller::source;
 pub use run::{FileTexts, ScenarioError};
-pub(crate) use run::{find_manifest, passing_value};
+pub(crate) use run::{StateObserver, find_manifest, passing_value};
 pub(crate) use timeline::{commit_diff, indented, pack_version};
 
 /// How many reconciles run before the clock moves by a second. Reconciles that trigger each other

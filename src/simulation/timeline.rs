@@ -28,7 +28,7 @@ const NO_ROLLOUT: &str = "no rollout";
 const NO_PODS: &str = "none";
 
 /// The timeline of one agent.
-pub(super) struct Timeline {
+pub(crate) struct Timeline {
     text: String,
     start: Timestamp,
     agent: AgentKey,
@@ -46,7 +46,7 @@ pub(super) struct Timeline {
 }
 
 impl Timeline {
-    pub(super) fn new(title: &str, start: Timestamp, agent: AgentKey) -> Self {
+    pub(crate) fn new(title: &str, start: Timestamp, agent: AgentKey) -> Self {
         Self {
             text: format!("{}\n\n", without_controls(title)),
             start,
@@ -62,19 +62,19 @@ impl Timeline {
         }
     }
 
-    pub(super) fn into_text(self) -> String {
+    pub(crate) fn into_text(self) -> String {
         self.text
     }
 
     /// Adds an entry.
-    pub(super) fn add(&mut self, now: Timestamp, line: &str) {
+    pub(crate) fn add(&mut self, now: Timestamp, line: &str) {
         let seconds = now.duration_since(self.start).as_secs();
         let (hours, minutes, seconds) = (seconds / 3600, seconds / 60 % 60, seconds % 60);
         let _ = writeln!(self.text, "{hours}:{minutes:02}:{seconds:02}  {}", without_controls(line));
     }
 
     /// Adds everything that changed since the last call.
-    pub(super) fn update(&mut self, simulation: &Simulation) {
+    pub(crate) fn update(&mut self, simulation: &Simulation) {
         let now = simulation.clock.now();
         self.add_commits(simulation);
         let status = self.read_status(simulation);
@@ -122,7 +122,7 @@ impl Timeline {
     }
 
     /// Leaves the existing commits of the repository out of the timeline.
-    pub(super) fn skip_commits(&mut self, simulation: &Simulation) {
+    pub(crate) fn skip_commits(&mut self, simulation: &Simulation) {
         self.new_commits(simulation);
     }
 

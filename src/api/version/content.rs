@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::stored;
+use crate::api::inherited::{prune_protection, untracked_labels};
 use crate::api::names::{CONTENT_ANNOTATION, COPY_LABEL, SOURCE_LABEL};
-use crate::api::other_tools::{prune_protection, untracked_labels};
 use crate::api::references::of_version::{PackTrack, PromptPackRef, pack_refs};
 use crate::api::references::prompt_pack::{is_newer_version, is_same_version, parse_version};
 use crate::api::references::{Reference, read_by_pods};

@@ -11,7 +11,7 @@ mod pod_template;
 mod secrecy;
 #[cfg(test)]
 mod tests;
-mod title;
+pub(crate) mod title;
 mod with_content;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};

@@ -7,6 +7,7 @@ use serde_json::Value;
 use super::content::{ContentChange, checksum_at, without_hash};
 use super::fields::FieldKind;
 use super::{PACK, Version, VersionField, WORKLOAD_IMAGE, WORKLOAD_TEMPLATE};
+use crate::api::workload::ReleaseStamp;
 use crate::object::fields::changed_leaves;
 use crate::object::{ImageRef, ObjectKey};
 use crate::text::{counted, one_line, shorten};
@@ -40,7 +41,11 @@ impl Version {
     pub(crate) fn title(&self, stable: &Self, namespace: &str) -> String {
         let stable = &stable.with_tags_of(&self.pod_template());
         let content = self.content_changes(stable, namespace);
-        let renamed = stable.with_names_after(&content);
+        let mut renamed = stable.with_names_after(&content);
+        let stamp = ReleaseStamp::of(&self.pod_template());
+        if !stamp.is_empty() && !content.is_empty() {
+            renamed = renamed.with_pod_template(|template| stamp.write_to(template));
+        }
         let mut changes = self.changes(&renamed, namespace);
         let mut checksums = self.only_checksums(&renamed).unwrap_or_default();
         if !checksums.is_empty() {
@@ -181,6 +186,12 @@ impl ContentChange<'_> {
 
 fn images<'a>(fields: &'a [&'static VersionField]) -> impl Iterator<Item = &'static VersionField> + 'a {
     fields.iter().copied().filter(|field| field.kind == FieldKind::Image)
+}
+
+/// Whether different edits can have this title or label, because it does not say what is new.
+pub(crate) fn is_vague(title: &str) -> bool {
+    let names_same_image = title.starts_with("image ") && title.contains(" with ") && !title.contains(" (was ");
+    title.contains(" edited") || names_same_image
 }
 
 /// `a`, `a and b`, `a, b and c`.

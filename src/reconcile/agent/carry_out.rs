@@ -6,11 +6,13 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 use crate::api::conditions::ConditionType;
+use crate::api::inherited::{has_app_metadata, with_app_metadata};
 use crate::api::version::without_pod_values;
-use crate::cluster::ClusterError;
+use crate::cluster::{Cluster, ClusterError};
 use crate::ids::AgentKey;
-use crate::object::{Kind, MergePatch, Object, ObjectKey, Part};
+use crate::object::{Apply, Kind, MergePatch, Object, ObjectKey, Part};
 use crate::reconcile::agent::refused_writes::{RefusableWrite, WriteKind};
+use crate::reconcile::follow::live::tool_objects;
 use crate::reconcile::leader::Leading;
 use crate::reconcile::news::News;
 use crate::reconcile::sources::{LoadedCommit, Source};
@@ -38,6 +40,10 @@ impl Controller {
         let source = managing.map(|(source, _)| source);
         let commit = match (source.zip(world.origin.synced()), &world.version_origin) {
             (Some(_), VersionOrigin::Cluster(_)) => evaluation.report.state.deployed_commit().cloned(),
+            // This pass has already searched for it.
+            (Some(_), VersionOrigin::Git) if world.telling.commit.is_some() => {
+                world.telling.commit.as_ref().map(|commit| commit.hash.clone())
+            }
             (Some((source, tip)), VersionOrigin::Git) => {
                 let has_changed = world.agent.at("/status").is_some() && !evaluation.plan.writes().is_empty();
                 let has_news = has_changed || !evaluation.facts.is_empty();
@@ -163,6 +169,26 @@ impl Controller {
         Arc::new(live)
     }
 
+    /// Applies an object of an `agent`. A policy may require the metadata of a followed app.
+    async fn apply_derived(
+        &self,
+        cluster: &dyn Cluster,
+        agent: &Object,
+        apply: &Apply,
+    ) -> Result<Arc<Object>, ClusterError> {
+        let answer = cluster.apply(apply).await;
+        if answer.as_ref().is_err_and(ClusterError::is_denial)
+            && apply.part == Part::Main
+            && !has_app_metadata(&apply.object)
+            && let Some(objects) = tool_objects(&*self.cluster, agent).await?
+            && let Some(original) = objects.original_of(&apply.object)
+        {
+            let object = with_app_metadata(apply.object.clone(), original);
+            return cluster.apply(&Apply { object, ..apply.clone() }).await;
+        }
+        answer
+    }
+
     /// Performs a write. Returns whether the server refuses it for a new reason, or accepts it
     /// again. Both need another evaluation. `writer` is the user who writes for the agent.
     ///
@@ -178,7 +204,7 @@ impl Controller {
         let agent = &live.agent_key();
         let cluster = self.cluster.as_writer(leading, writer.filter(|_| !is_record(write)))?;
         let answer = match write {
-            Write::Apply(apply) => match cluster.apply(apply).await {
+            Write::Apply(apply) => match self.apply_derived(&*cluster, live, apply).await {
                 // The next evaluation leaves these fields out.
                 Ok(stored) if self.agents.refused_writes.add_dropped_fields(&apply.object, &stored) => return Ok(true),
                 answer => answer.map(drop),

@@ -1,15 +1,20 @@
 //! Finds the commit that has last changed an agent, because several commits can arrive in one
 //! fetch.
 
+use crate::api::version::Edit;
 use crate::decision::RollbackReason;
 use crate::decision::by_hand::ManualOutcome;
-use crate::git::RepositoryError;
+use crate::git::{RepositoryError, trailer_of};
 use crate::ids::{AgentKey, CommitSha};
 use crate::object::Object;
 use crate::reconcile::Controller;
 use crate::reconcile::sources::{Source, manifest_history};
 use crate::rollout::Veto;
+use crate::rollout::engine::Evaluation;
 use crate::rollout::facts::Fact;
+use crate::rollout::input::deployed::VersionOrigin;
+use crate::rollout::input::world::World;
+use crate::rollout::state::candidates::ReleaseCommit;
 
 impl Controller {
     /// The commit that has last changed the spec of the agent `live`. Its manifest was applied from
@@ -36,6 +41,39 @@ impl Controller {
             }
         }
     }
+
+    /// The commit behind an edit that an `evaluation` has left without one. It only names the
+    /// version, so an error does not end the pass.
+    pub(super) async fn commit_of_edit(
+        &self,
+        source: &Source,
+        world: &World,
+        evaluation: &Evaluation,
+    ) -> Option<ReleaseCommit> {
+        let state = &evaluation.report.state;
+        let has_started = evaluation.facts.iter().any(|fact| matches!(fact, Fact::Started { replaces: None, .. }));
+        let commit = match world.version_origin {
+            VersionOrigin::Cluster(_) => {
+                state.followed.as_ref()?.digest().filter(|digest| state.lacks_commit_of(digest))?;
+                let commit = state.deployed_commit()?;
+                // A tool can deploy a commit before Serin has fetched it. Serin tries only once,
+                // because the CRD of an earlier release prunes the field.
+                let is_new = has_started || world.recorded_state().deployed_commit() != Some(commit);
+                is_new.then(|| commit.clone())?
+            }
+            VersionOrigin::Git => {
+                Edit::of(&world.agent).filter(|edit| has_started && !edit.waits)?;
+                search(source, &world.agent.agent_key(), world.origin.synced()?).await.ok()??
+            }
+        };
+        let message = source.repository.commit_messages(&commit).await.ok()?.into_iter().next()?;
+        // An edit that has waited starts with Serin's decision about the rollout before it.
+        let is_decision = trailer_of(&message, "Rollout-Cluster").is_some();
+        if is_decision && matches!(world.version_origin, VersionOrigin::Git) {
+            return None;
+        }
+        Some(ReleaseCommit::new(commit, message.lines().next()?))
+    }
 }
 
 /// The veto of `serin abort`, if its commit has withdrawn the version that the `facts` roll back.
@@ -50,6 +88,8 @@ pub(super) async fn abort_in_git(source: &Source, agent: &AgentKey, tip: &Commit
     // The commit of `serin abort` names no cluster, unlike the commits of the daemon.
     let is_abort = trailer("Rollout-Outcome").await? == ManualOutcome::RolledBack.as_str()
         && trailer("Rollout-Agent").await? == agent.to_string()
+        // The revert of a followed Deployment leaves an earlier abort as the agent's last change.
+        && trailer("Rollout-Id").await.is_none_or(|id| id == rollout.as_str())
         && trailer("Rollout-Cluster").await.is_none();
     is_abort.then(|| Veto { rollout, reason: RollbackReason::Aborted, url: commit.short().to_owned() })
 }

@@ -84,6 +84,12 @@ impl Controller {
             world.blockers.vetoes.push(abort);
             evaluation = evaluate(&world, now);
         }
+        if let Some(source) = pass.source()
+            && let Some(commit) = self.commit_of_edit(source, &world, &evaluation).await
+        {
+            world.telling.commit = Some(commit);
+            evaluation = evaluate(&world, now);
+        }
 
         // 3. Take back a decision that is no longer due.
         let other_syncs = self.retract_decisions(&pass, &world, &evaluation)?;

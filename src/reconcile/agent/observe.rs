@@ -105,6 +105,7 @@ impl Controller {
             },
             telling: ForPeople {
                 spared: Vec::new(),
+                commit: None,
                 neighbours,
                 drift: self.status.drift.of(&ObjectKey::agent(agent), now),
                 is_unwritable: source.is_some_and(|source| source.outbox.is_unwritable(agent)),

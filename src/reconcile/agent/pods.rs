@@ -11,6 +11,7 @@ use crate::ids::AgentKey;
 use crate::object::{Kind, Object};
 use crate::reconcile::Controller;
 use crate::reconcile::memory::reference_index::Referent;
+use crate::rollout::input::deployment::{Deployment, own_canary};
 use crate::rollout::input::world::World;
 use crate::rollout::rules::pods;
 
@@ -39,7 +40,9 @@ impl Controller {
             return;
         }
         let lacks_room = world.recorded_state().pods.room.is_some();
-        let deleted = lacks_room.then(|| Referent::DeletedPods(agent.namespace.clone()));
+        // A retired canary Deployment stays until the objects of its pods are gone.
+        let is_retired = own_canary(&world.agent, &world.live).is_some_and(|live| Deployment::read(live).is_retired);
+        let deleted = (lacks_room || is_retired).then(|| Referent::DeletedPods(agent.namespace.clone()));
         self.reference_index.add(agent, deleted.into_iter().chain([Referent::Pods(agent.clone())]));
         match pods_of(&*self.cluster, &world.agent).await {
             Ok(pods) => world.pods = Some(pods),

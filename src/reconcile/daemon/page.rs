@@ -6,9 +6,11 @@ use async_trait::async_trait;
 
 use crate::api::names::sources_config;
 use crate::cluster::ClusterReader;
+use crate::ids::AgentKey;
 use crate::object::{Kind, ObjectKey};
 use crate::reconcile::daemon::Daemon;
 use crate::reconcile::sources::Source;
+use crate::report::history::RolloutHistory;
 use crate::report::{SourceStatus, SourcesStatus};
 use crate::settings::validated::Settings;
 use crate::ui::page::RepositoryLinks;
@@ -49,5 +51,9 @@ impl SourcesReader for Daemon {
     async fn report(&self) -> SourcesReport {
         let sources = self.sources_of_leader().await.unwrap_or_else(|| self.controller.sources_status()).sources;
         SourcesReport { warnings: sources.iter().flat_map(SourceStatus::warnings).collect(), sources, outdated: None }
+    }
+
+    fn histories(&self, agent: &AgentKey) -> Vec<RolloutHistory> {
+        self.controller.status.cache.histories(agent)
     }
 }

@@ -1,6 +1,7 @@
 //! The edits that revert the failed version of a followed Deployment.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use super::edits::{CommitEdits, EditedFiles};
 use crate::api::Version;
@@ -18,7 +19,7 @@ use crate::reconcile::follow::history::RevertPaths;
 use crate::reconcile::follow::live::{applier_of, foreign};
 use crate::rollout::input::git::FailureSource;
 use crate::rollout::state::recorded::RolloutState;
-use crate::rollout::status::revert::DEPLOYMENT_HAS;
+use crate::rollout::status::revert::{DEPLOYMENT_HAS, override_advice};
 use crate::text::some_of;
 
 #[derive(Default)]
@@ -86,6 +87,13 @@ impl EditedFiles<'_> {
             history => history?,
         };
         let change = self.controller.live_change(base, &failed).await?;
+        let release = self.release_of(agent).await?;
+        let overrides = release.as_ref().and_then(|release| history.overrides_behind(&change, release));
+        // The Application may be unreadable, or have other parameters by now.
+        let recorded = if scope.base().is_none() { record.delivery.overrides.clone() } else { None };
+        if let Some(overrides) = overrides.or(recorded) {
+            return refused(FailureSource::OutsideGit, format!("{DEPLOYMENT_HAS}; {}", override_advice(&overrides)));
+        }
         let guilty = match paths.blame(&history, record, &change).await? {
             Ok(guilty) => guilty,
             Err(_) if has_returned => {
@@ -105,6 +113,10 @@ impl EditedFiles<'_> {
         let deployment = ObjectKey::new(Kind::DEPLOYMENT, &agent.namespace, &agent.name);
         let mut app = FailedApp::new(&deployment, base, &failed, change);
         self.add_surroundings(&mut app, agent, &guilty, &paths).await?;
+        if let Some(release) = &release {
+            app.objects.insert(release.key());
+            app.held = held_files(ToolStatus(release), &paths).await?;
+        }
         if maintains_stable(manifest) || rejected.reason == RollbackReason::Aborted {
             app.doubt = scope.doubt(&guilty);
         }
@@ -194,11 +206,15 @@ impl EditedFiles<'_> {
         }
         if let Some(deployment) = foreign(cluster, &key).await? {
             app.objects.extend(DeployTool::of(&deployment).into_iter().flat_map(DeployTool::into_keys));
-            if let Some(release) = applier_of(cluster, &deployment).await {
-                app.held = held_files(ToolStatus(&release), paths).await?;
-            }
         }
         Ok(())
+    }
+
+    async fn release_of(&self, agent: &AgentKey) -> Result<Option<Arc<Object>>, PassError> {
+        let cluster = &*self.controller.cluster;
+        let key = ObjectKey::new(Kind::DEPLOYMENT, &agent.namespace, &agent.name);
+        let Some(deployment) = foreign(cluster, &key).await? else { return Ok(None) };
+        Ok(applier_of(cluster, &deployment, &self.source.options.rules.tool_namespaces).await)
     }
 
     async fn revert_command(&self, commits: &[CommitSha]) -> Result<String, PassError> {

@@ -218,7 +218,8 @@ impl PublishPass<'_> {
             }
             PublishOutcome::RemoteMoved { .. } => {
                 event::decision::branch_moved(metrics, name, branch, &loaded.commit);
-                source.outbox.set_state(decisions, &QueueState::Pending("somebody else pushed first".to_owned()));
+                // A lost race is no obstacle, so `serin wait` keeps waiting for the revert.
+                source.outbox.set_state(decisions, &QueueState::Pending(String::new()));
                 Ok(Pushed::Conflict)
             }
             PublishOutcome::Refused { why } if source.fall_back_to_requests(decisions) => {

@@ -154,6 +154,12 @@ impl AgentCache {
         self.0.lock().live.get(agent)?.histories.last().map(|known| known.history.clone())
     }
 
+    /// The histories of its last rollouts, oldest first.
+    pub(crate) fn histories(&self, agent: &AgentKey) -> Vec<RolloutHistory> {
+        let agents = self.0.lock();
+        agents.live.get(agent).iter().flat_map(|known| &known.histories).map(|known| known.history.clone()).collect()
+    }
+
     /// The commit that has started a rollout, if it is known.
     pub(crate) fn commit_of(&self, agent: &AgentKey, rollout: &RolloutId) -> Option<CommitSha> {
         let agents = self.0.lock();
@@ -225,6 +231,9 @@ impl AgentCache {
         let status_before = known.status.replace(CachedStatus::new(&status));
         let is_changed = has_moved || known.status != status_before;
         known.is_unpublished |= is_changed;
+        for cached in &mut known.histories {
+            known.is_unpublished |= cached.history.update_name(&evaluation.report.state);
+        }
         let before = known.report();
         known.report = Some(PackedValue::new(&evaluation.report));
         known.is_rolling_out = evaluation.report.state.active.is_some();

@@ -10,11 +10,9 @@ pub(super) struct StartNotifications;
 
 impl Receiver for StartNotifications {
     fn note(&self, controller: &Controller, news: &News<'_>, _now: Timestamp) {
-        let News::Facts { world, facts, commit, .. } = *news else { return };
-        for fact in facts {
-            if let Fact::Started { rollout, title, .. } = fact {
-                controller.tell_start(&world.agent, rollout, title, commit);
-            }
+        let News::Facts { world, facts, report, commit } = *news else { return };
+        if facts.iter().any(|fact| matches!(fact, Fact::Started { .. })) {
+            controller.tell_start(&world.agent, &report.state, commit);
         }
     }
 }

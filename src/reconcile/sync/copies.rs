@@ -8,8 +8,9 @@ use std::sync::Arc;
 
 use jiff::SignedDuration;
 
+use crate::api::inherited::{prune_protection, with_app_metadata};
 use crate::api::names::{CONTENT_ANNOTATION, COPY_LABEL};
-use crate::api::other_tools::{is_kept, prune_protection};
+use crate::api::other_tools::is_kept;
 use crate::api::version::content::{CONTENT_KINDS, ContentItem, VersionContent, original_of};
 use crate::api::version::without_data;
 use crate::cluster::ClusterError;
@@ -119,10 +120,15 @@ impl Controller {
             if let Some(uid) = changed.and_then(|live| live.uid()) {
                 cluster.delete(&key, &uid).await?;
             }
-            match self.policy_denial(&*cluster, source, loaded, &apply).await? {
-                Some(why) => Ok(Some(why.trim_start_matches(": ").to_owned())),
-                None => cluster.apply(&apply).await.map(|_| None),
+            if let Some(why) = self.policy_denial(&*cluster, source, loaded, &apply).await? {
+                return Ok(Some(why.trim_start_matches(": ").to_owned()));
             }
+            let mut answer = cluster.apply(&apply).await;
+            if !item.is_from_git() && answer.as_ref().is_err_and(ClusterError::is_denial) {
+                let object = with_app_metadata(apply.object.clone(), &original);
+                answer = cluster.apply(&Apply { object, ..apply.clone() }).await;
+            }
+            answer.map(|_| None)
         };
         let why = match written.await {
             // The watch does not show it yet.

@@ -22,6 +22,7 @@ use crate::reconcile::{Controller, Task};
 use crate::report::commit_page::RolloutLine;
 use crate::rollout::Awaited;
 use crate::rollout::input::world::Audience;
+use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::untold::{OutcomeReceipt, UntoldOutcome};
 use crate::rollout::status::report::RolloutReport;
 use crate::ui::page::rollout_url;
@@ -91,8 +92,9 @@ impl Controller {
     }
 
     /// Queues the notification that a rollout has started.
-    pub(super) fn tell_start(&self, live: &Object, rollout: &RolloutId, title: &str, commit: Option<&CommitSha>) {
-        let started = self.notification(NotificationEvent::Started, &live.agent_key(), Some((rollout, title)), "");
+    pub(super) fn tell_start(&self, live: &Object, state: &RolloutState, commit: Option<&CommitSha>) {
+        let rollout = state.active.as_ref().map(|rollout| (&rollout.id, rollout.candidate.title.as_str()));
+        let started = self.notification(NotificationEvent::Started, &live.agent_key(), state, rollout, "");
         self.notify_all(live, &Notification { commit: commit.cloned(), ..started });
     }
 
@@ -114,7 +116,11 @@ impl Controller {
             let compared = |line: RolloutLine| line.with_comparison(self.status.cache.history(&agent).as_ref());
             let ended =
                 untold.iter().filter(|outcome| lacks(outcome, GIT_HOST)).map(|UntoldOutcome { result, .. }| {
-                    (result.rollout.clone(), commit(&result.rollout), compared(RolloutLine::of_result(&agent, result)))
+                    (
+                        result.rollout.clone(),
+                        commit(&result.rollout),
+                        compared(RolloutLine::of_result(&agent, result, &news.report.state)),
+                    )
                 });
             let active = news.report.state.rollout().zip(RolloutLine::of_active(&agent, news.report));
             let active = active.map(|(rollout, line)| (rollout.clone(), commit(rollout), compared(line)));
@@ -124,7 +130,7 @@ impl Controller {
         }
         for recipient in &self.telling.recipients {
             for outcome in untold.iter().filter(|outcome| lacks(outcome, &recipient.name)) {
-                let notification = self.of_outcome(&agent, outcome);
+                let notification = self.of_outcome(&agent, &news.report.state, outcome);
                 // A replaced rollout gets no message: the start of its successor is announced.
                 let is_replaced = outcome.result.rolled_back.is_some_and(RollbackReason::is_replacement);
                 if recipient.filter.has_event(notification.event) && !is_replaced {
@@ -170,7 +176,7 @@ impl Controller {
             None if calls.get(agent).is_some_and(|(event, _)| *event == NotificationEvent::Waiting) => return,
             None => return drop(calls.remove(agent)),
         };
-        let mut notification = self.notification(event, agent, rollout, detail);
+        let mut notification = self.notification(event, agent, &report.state, rollout, detail);
         notification.id = format!("{}/{what}", notification.id);
         let call = (event, notification.id.clone());
         if calls.insert(agent.clone(), call.clone()) != Some(call) && !is_first {
@@ -185,20 +191,35 @@ impl Controller {
         self.telling.recipients.iter().filter(wants_it).for_each(|it| it.add(notification.clone(), &self.metrics));
     }
 
-    fn of_outcome(&self, agent: &AgentKey, UntoldOutcome { result, .. }: &UntoldOutcome) -> Notification {
+    fn of_outcome(
+        &self,
+        agent: &AgentKey,
+        state: &RolloutState,
+        UntoldOutcome { result, .. }: &UntoldOutcome,
+    ) -> Notification {
         let event =
             if result.rolled_back.is_some() { NotificationEvent::RolledBack } else { NotificationEvent::Promoted };
         let reason = result.rolled_back.map(|reason| reason.to_string());
         let detail: Vec<&str> =
             reason.iter().chain([&result.detail]).map(String::as_str).filter(|it| !it.is_empty()).collect();
         let rollout = Some((&result.rollout, result.candidate.as_str()));
-        Notification { at: result.at, ..self.notification(event, agent, rollout, &detail.join(": ")) }
+        let mut explanation = Vec::new();
+        if let Some(rejected) = state.rejection_by(&result.rollout).filter(|rejected| rejected.explanation.is_some()) {
+            explanation.push(format!("{} ({})", rejected.cause(), rejected.reason));
+            explanation.extend(rejected.accept_hint(agent));
+        }
+        Notification {
+            at: result.at,
+            explanation,
+            ..self.notification(event, agent, state, rollout, &detail.join(": "))
+        }
     }
 
     fn notification(
         &self,
         event: NotificationEvent,
         agent: &AgentKey,
+        state: &RolloutState,
         rollout: Option<(&RolloutId, &str)>,
         detail: &str,
     ) -> Notification {
@@ -212,6 +233,8 @@ impl Controller {
             candidate: candidate.map(str::to_owned),
             commit: id.and_then(|id| self.status.cache.commit_of(agent, id)),
             detail: detail.to_owned(),
+            name: id.and_then(|id| Some(state.candidate_of(id)?.name())),
+            explanation: Vec::new(),
             url: self.telling.link(agent, id),
             at: self.clock.now(),
         }

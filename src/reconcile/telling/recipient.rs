@@ -135,6 +135,8 @@ mod tests {
                 candidate: None,
                 commit: None,
                 detail: String::new(),
+                name: None,
+                explanation: Vec::new(),
                 url: None,
                 at: Timestamp::UNIX_EPOCH,
             };

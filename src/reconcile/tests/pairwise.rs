@@ -145,6 +145,7 @@ fn a_candidate_above_the_token_ratio_is_rolled_back() {
         let edit = |template: &str| template.replace("Shoes", &format!("Shoes, maxTokenRatio: {limit}"));
         let message = last_message(&rolled_out_with(STEPS, 8, edit, |_| OF_STABLE).0);
         assert!(message.contains(words) && message.contains("smoke (token ratio)"), "{message}");
+        assert_eq!(message.contains("serin retry prod/agent --accept REASON"), words != "promote", "{message}");
     }
 }
 
@@ -177,4 +178,23 @@ fn an_undecided_verdict_reaches_the_history_although_serin_restarts_before_its_p
     test.repository.refuse_pushes(None);
     test.run_for(120);
     assert!(test.last_history().contains("standing: held"), "{}", test.last_history());
+}
+
+#[test]
+fn a_waived_comparison_does_not_run_again() {
+    let (mut test, host, _) = rolled_out(STEPS, "");
+    assert!(!host.requests()[0].comments[0].contains("--accept"), "nobody should accept missing answers");
+    let rejected = test.live(Kind::AGENT_ROLLOUT, "agent").unwrap().at("/status/rejected/0").unwrap().clone();
+    let tests = json!([{"analysis": "smoke", "metric": "smoke", "pairwise": true}]);
+
+    // The judge cannot be reached, so a comparison of these answers would hold the rollout.
+    test.metrics.set_answers(Arc::new(|side, question| format!("{side:?} {question}")));
+    let mut retried: Value = serde_saphyr::from_str(&agent("2.0.0", STEPS)).unwrap();
+    let waiver = json!({"reason": "shorter", "version": rejected["candidate"]["digest"], "tests": tests});
+    retried["metadata"]["annotations"]["serin.dev/accept"] = waiver.to_string().into();
+    test.write(AGENT, &retried.to_string());
+    test.fetch();
+    test.run_for(600);
+    assert!(last_message(&test).contains("a person has waived the pairwise comparison"), "{}", last_message(&test));
+    assert!(!test.in_git(AGENT).contains("serin.dev/accept"));
 }

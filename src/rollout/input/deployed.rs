@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::api::deploy_tool::DeployTool;
 use crate::api::version::content::digest_of;
-use crate::api::workload::{RestartMarkers, VersionSource, WorkloadOwner};
-use crate::object::{Object, ObjectKey, short_hash};
+use crate::api::workload::{ReleaseStamp, RestartMarkers, VersionSource, WorkloadOwner};
+use crate::object::{Kind, Object, ObjectKey, short_hash};
 use crate::rollout::input::deployment::Deployment;
 use crate::rollout::state::followed::DeployRecord;
 
@@ -51,8 +51,10 @@ pub(crate) enum DeployUpdate {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ReleaseId {
     /// Stays the same in a restart.
-    pub(crate) version: String,
+    version: String,
     restart: Option<String>,
+    /// Also stays the same with another [`ReleaseStamp`]. The status does not name it.
+    unstamped: String,
 }
 
 impl ReleaseId {
@@ -62,7 +64,14 @@ impl ReleaseId {
         RestartMarkers::remove_from(&mut template);
         template.sort_all_objects();
         let content = Vec::from_iter(config_maps.iter().map(|config_map| digest_of(config_map)));
-        Self { version: short_hash(json!([template, content]).to_string().as_bytes()), restart }
+        let hash = |template: &Value| short_hash(json!([template, content]).to_string().as_bytes());
+        let version = hash(&template);
+        ReleaseStamp::default().write_to(&mut template);
+        Self { version, restart, unstamped: hash(&template) }
+    }
+
+    pub(crate) fn has_version_of(&self, other: &Self) -> bool {
+        self.unstamped == other.unstamped
     }
 
     /// How the message of `Released` ends. The 0.5.0 CLI reads this.
@@ -99,6 +108,16 @@ impl ToolObjects {
     /// The objects of `agent` in an empty cluster. `None`: no other tool owns them.
     pub(super) fn empty_for(agent: &Object) -> Option<Self> {
         (WorkloadOwner::of(agent) == WorkloadOwner::OtherTool).then(Self::default)
+    }
+
+    /// Whether the tool's Deployment exists, and is not being deleted.
+    pub(crate) fn has_deployment(&self) -> bool {
+        self.deployment.as_ref().is_some_and(|live| !live.is_terminating())
+    }
+
+    /// The object from which one of the agent inherits metadata.
+    pub(crate) fn original_of(&self, derived: &Object) -> Option<&Object> {
+        if derived.is_of(&Kind::SERVICE) { self.service.as_deref() } else { self.deployment.as_deref() }
     }
 
     /// Whether the tool's Deployment has pods, and all of them are available.

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use crate::api::names;
 use crate::api::workload::deployment_keys;
 use crate::ids::{Digest, Uid, Weight};
-use crate::object::Object;
+use crate::object::{Object, ObjectKey};
 use crate::rollout::input::pod::time;
 
 /// The fields of a live Deployment that the engine uses.
@@ -33,6 +33,8 @@ pub(crate) struct Deployment {
     /// The condition `ReplicaFailure`.
     pub(crate) refusal: Option<PodRefusal>,
     pub(crate) is_terminating: bool,
+    /// Whether it stays only until its pods have terminated.
+    pub(crate) is_retired: bool,
 }
 
 /// The API server refuses the pods of a Deployment, for example because of a quota.
@@ -66,6 +68,7 @@ impl Deployment {
                 since: time(&condition["lastTransitionTime"]).unwrap_or(Timestamp::MIN),
             }),
             is_terminating: object.is_terminating(),
+            is_retired: object.annotation(names::RETIRED_ANNOTATION).is_some() && pods("/spec/replicas") == Some(0),
         }
     }
 
@@ -109,12 +112,22 @@ impl Deployment {
     }
 }
 
-/// The Deployments of stable and of the candidate in `live`, if `agent` owns them.
+/// The Deployments of stable and of the candidate in `live`, if `agent` owns them. A retired one
+/// counts as deleted once all its pods are terminating.
 pub(crate) fn own_deployments(agent: &Object, live: &[Arc<Object>]) -> [Option<Deployment>; 2] {
-    deployment_keys(agent).map(|key| {
-        let found = live.iter().find(|object| object.is_named_by(&key));
-        found.filter(|object| agent.uid().is_some_and(|uid| object.is_controlled_by(&uid))).map(Deployment::read)
-    })
+    let is_in_use = |deployment: &Deployment| !deployment.is_retired || !deployment.is_observed || deployment.pods > 0;
+    deployment_keys(agent).map(|key| own(agent, live, &key).map(Deployment::read).filter(is_in_use))
+}
+
+/// The canary Deployment of an `agent`, even if it is retired.
+pub(crate) fn own_canary<'a>(agent: &Object, live: &'a [Arc<Object>]) -> Option<&'a Arc<Object>> {
+    let [_, key] = deployment_keys(agent);
+    own(agent, live, &key)
+}
+
+fn own<'a>(agent: &Object, live: &'a [Arc<Object>], key: &ObjectKey) -> Option<&'a Arc<Object>> {
+    let uid = agent.uid()?;
+    live.iter().find(|object| object.is_named_by(key) && object.is_controlled_by(&uid))
 }
 
 /// The share of traffic that reaches available pods with `version`, the one of the candidate.

@@ -1,5 +1,6 @@
 //! Requests for measurements. The engine finds their results in the next `World`.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,6 +19,7 @@ use crate::rollout::state::measurements::TemplateVersion;
 use crate::rollout::state::pairwise::PairwiseResult;
 use crate::rollout::state::side_records::SideRecord;
 use crate::rollout::state::stable_check::SuspectCase;
+use crate::rollout::state::transcript::CaseTranscript;
 use crate::workload::AgentSide;
 
 /// Identifies a measurement. The engine ignores results for other targets.
@@ -98,6 +100,9 @@ pub(crate) enum MeasuredQuantity {
     Conversations(Box<ConversationRequest>),
 }
 
+/// The error of a measurement has these words if a case has no answer of any version.
+pub(crate) const NEITHER_ANSWERS: &str = "neither version answers";
+
 /// The conversations of one measurement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConversationRequest {
@@ -107,6 +112,8 @@ pub struct ConversationRequest {
     pub(crate) suspect: Option<SuspectCase>,
     pub(crate) query: ConversationQuery,
     pub(crate) protocol: ChatProtocol,
+    /// The names of the agent's Service, for an app that checks the `Host` header.
+    pub(crate) service_hosts: Vec<String>,
     /// The ConfigMap with the tests.
     pub(crate) config_map: Option<Arc<Object>>,
     /// The Provider of the judge.
@@ -115,6 +122,8 @@ pub struct ConversationRequest {
     pub(crate) stable_prompt: Option<String>,
     /// What the share of passing cases has to meet. `None`: no case runs.
     pub(crate) condition: Option<SuccessCondition>,
+    /// The cases whose assertions do not apply, unless they are required.
+    pub(crate) waived_cases: BTreeSet<String>,
     /// How many cases to draw at random. `None`: each case runs once.
     pub(crate) draws: Option<u32>,
     /// With `confirm`, one measurement ignores `draws`, and draws cases until this rule decides.
@@ -190,6 +199,8 @@ pub struct MeasuredDetails {
     /// The results of both versions, if each case has gone to both.
     pub(crate) pairs: Option<PairCounts>,
     pub(crate) pairwise: Option<PairwiseResult>,
+    /// The cases with a miss, the worst first.
+    pub(crate) transcripts: Vec<CaseTranscript>,
     pub(crate) stable_reply: Option<StableReply>,
     /// Whether stable, tested alone, has given only server errors in some case.
     pub(crate) has_unanswered_case: bool,

@@ -30,6 +30,13 @@ impl<'a> AgentContext<'a> {
         matches!(self.world.version_origin, VersionOrigin::Cluster(DeployUpdate::Settling))
     }
 
+    /// Whether both the other tool's Deployment and stable were deleted, as with their Application.
+    pub(crate) fn is_app_deleted(&self) -> bool {
+        self.state.followed.is_some()
+            && self.world.other_tool.as_ref().is_some_and(|objects| !objects.has_deployment())
+            && self.stable_deployment.as_ref().is_none_or(|stable| stable.is_terminating)
+    }
+
     /// Identifies the last restart that Serin has passed on to a version.
     pub(crate) fn last_restart(&self, side: AgentSide) -> Option<RestartId> {
         RestartId::read(self.live_template(side)["metadata"]["annotations"][RESTART_ANNOTATION].as_str()?)

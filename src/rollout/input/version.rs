@@ -88,6 +88,7 @@ impl AgentVersion {
             version: difference.map_or_else(|| label.to_owned(), |what| format!("{label} ({what})")),
             pinned_version: version.clone(),
             has_new_image: image.map(|image| self.difference.as_deref() == Some(image)),
+            commit: None,
         }
     }
 

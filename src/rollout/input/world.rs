@@ -15,6 +15,7 @@ use crate::rollout::input::freeze::Freeze;
 use crate::rollout::input::git::{AgentOrigin, FailureSource, GitReach, OverlayView, Veto};
 use crate::rollout::input::measurement::Measurement;
 use crate::rollout::plan::Write;
+use crate::rollout::state::candidates::ReleaseCommit;
 use crate::rollout::state::recorded::{RolloutState, belongs_to};
 use crate::rollout::state::untold::OutcomeReceipt;
 use crate::workload::WorkloadSettings;
@@ -139,6 +140,8 @@ pub(crate) struct ForPeople {
     pub(crate) spared: Vec<String>,
     /// The completed steps, one line each, for the commit message.
     pub(crate) step_log: Vec<String>,
+    /// The commit behind the candidate, in the pass that finds it.
+    pub(crate) commit: Option<ReleaseCommit>,
     /// The warnings about the objects around its Deployment.
     pub(crate) neighbours: NeighbourFindings,
     /// Who has to learn how its rollouts end.

@@ -22,7 +22,6 @@ use crate::object::Object;
 use crate::rollout::facts::Fact;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::measurement::AnalysisRun;
-use crate::rollout::rules::judging;
 use crate::rollout::rules::measuring::{
     FoundTemplate, MIN_INTERVAL, Measuring, NextMeasurement, RETRY, Reading, find_template, new_record,
 };
@@ -30,6 +29,7 @@ use crate::rollout::rules::step_selection::StepSelection;
 use crate::rollout::rules::steps::CandidateFailure;
 use crate::rollout::rules::transition::{PhaseOutcome, Transition};
 use crate::rollout::rules::waiting::{Wait, WaitReason};
+use crate::rollout::rules::{explaining, judging};
 use crate::rollout::state::active::{ActiveRollout, Phase};
 use crate::rollout::state::background::{BackgroundProgress, WatchedMetric, WeightPeriod};
 use crate::rollout::state::measurements::TemplateVersion;
@@ -193,7 +193,13 @@ struct Findings {
 
 impl Findings {
     /// Adds what one metric says. Returns the message of its failure.
-    fn add(&mut self, agent: &AgentContext<'_>, metric: &Metric, watched: &WatchedMetric) -> Option<String> {
+    fn add(
+        &mut self,
+        agent: &AgentContext<'_>,
+        template: &str,
+        metric: &Metric,
+        watched: &WatchedMetric,
+    ) -> Option<String> {
         if watched.has_just_failed(metric) {
             self.last_failure.get_or_insert_with(|| WaitReason::PassingMeasurement(metric.name.clone()));
         }
@@ -208,7 +214,7 @@ impl Findings {
         self.failure.get_or_insert_with(|| CandidateFailure {
             reason: RollbackReason::AnalysisFailed,
             detail: message.clone(),
-            evidence: records.failure_evidence(),
+            evidence: explaining::evidence(template, metric, records),
             waiting: WaitReason::AnalysisFailed {
                 message: message.clone(),
                 is_stopped: watched.has_ended(metric),
@@ -248,7 +254,7 @@ impl BackgroundProgress {
                     .unwrap_or_else(|| WatchedMetric::new(version.clone(), metric));
                 let was_failing = watched.is_failing(metric);
                 self.read(&mut measuring, (agent, rollout), template, metric, &mut watched);
-                if let Some(message) = findings.add(agent, metric, &watched).filter(|_| !was_failing) {
+                if let Some(message) = findings.add(agent, template.name(), metric, &watched).filter(|_| !was_failing) {
                     let (rollout, template) = (rollout.id.clone(), analysis.template.clone());
                     // A rollback has an Event of its own.
                     let is_event = !agent.rolls_back_automatically();

@@ -128,7 +128,7 @@ fn hold(agent: &AgentContext<'_>, failure: &CandidateFailure) -> HeldFailure {
     HeldFailure {
         reason: failure.reason,
         detail: failure.detail.clone(),
-        evidence: failure.evidence,
+        evidence: failure.evidence.clone(),
         since: agent.now,
         tests: hash_of_tests(agent).unwrap_or_default(),
         is_kept: false,

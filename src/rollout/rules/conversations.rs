@@ -10,6 +10,7 @@ use crate::api::analysis::{Metric, RolloutAnalysis};
 use crate::api::prompt_pack::PromptPack;
 use crate::api::version::content::ContentItem;
 use crate::api::version::maintains_stable;
+use crate::api::workload::service_hosts;
 use crate::api::workload::stable_name;
 use crate::api::{AgentRuntime, ConversationQuery, Evidence, Rollout};
 use crate::ids::RolloutId;
@@ -53,12 +54,14 @@ impl ConversationRequest {
             agent: agent.key.clone(),
             purpose: ConversationPurpose::Candidate,
             suspect: None,
+            service_hosts: service_hosts(&agent.world.agent),
             query: query.clone(),
             protocol: query.protocol_of(&agent.world.agent)?,
             config_map: query.config_map(&agent.key.namespace).map(find).transpose()?,
             judge: judge.map(find).transpose()?,
             stable_prompt: if query.includes_prompt() { stable_prompt(agent) } else { None },
             condition: Some(metric.condition.clone()),
+            waived_cases: BTreeSet::new(),
             draws: metric.verdict.as_ref().map(|rule| rule.max_samples.saturating_sub(drawn).min(DRAWS)),
             verdict: metric.verdict.clone(),
             overdue_before: None,
@@ -111,6 +114,13 @@ impl StableQuestion<'_> {
         });
         None
     }
+}
+
+/// The Secrets with which the tests of an agent authenticate.
+pub(crate) fn test_secrets(agent: &AgentContext<'_>) -> BTreeSet<String> {
+    let template = |name: &str| agent.world.analysis.templates.as_ref()?.get(name)?.clone().ok();
+    let built_in = built_in_arguments(&agent.key, &agent.stable, agent.candidate.as_ref());
+    queries_of(&agent.world.agent, template, built_in).into_iter().filter_map(|query| query.secret).collect()
 }
 
 /// Whether a metric consists of conversations, and can fail a version.

@@ -82,6 +82,9 @@ pub(crate) fn rollback(agent: &AgentContext<'_>, state: &RolloutState) -> Option
     // Evidence that arrives late thus makes a new decision, which is not blocked.
     let commit = state.deployed_commit();
     decision.step_log.extend(commit.map(|commit| format!("The version came with commit {}.", commit.short())));
+    if agent.is_in_git() {
+        decision.step_log.extend(rejected.accept_hint(&agent.key).map(|hint| format!("Next: {hint}.")));
+    }
     Some(Decision { metrics: rejected.metrics.clone(), ..decision })
 }
 

@@ -5,7 +5,7 @@
 //! a *pull* shows where all tags point now. It is one gated pod in the canary Deployment, without a
 //! rollout. If it reports another digest, `follow/identity.rs` makes that a new version.
 
-use crate::api::workload::{ImagePins, floating_tags, has_pulled};
+use crate::api::workload::{ImagePins, ReleaseStamp, floating_tags, has_pulled};
 use crate::rollout::input::canary::{CanaryPurpose, PullId};
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::version::AgentVersion;
@@ -33,6 +33,14 @@ pub(super) fn next(agent: &AgentContext<'_>, state: &RolloutState) -> ImageRecor
         record.pulled_after = pull_cause(agent);
         record.needs_pull = false;
         record.pulled = Some(PulledTags { version: unresolved, digests });
+    }
+    // Without Serin, a new stamp would replace the pods, which would pull their tags.
+    let stamp = ReleaseStamp::of(agent.deployed_template());
+    let is_known =
+        record.stamp.as_ref() == Some(&stamp) || ReleaseStamp::of(&deployed(agent).written.pod_template()) == stamp;
+    if !is_known && !agent.is_settling() {
+        record.needs_pull = true;
+        record.stamp = Some(stamp);
     }
     pins::learn_stable(agent, &mut record);
     if let Some(candidate) = &agent.candidate

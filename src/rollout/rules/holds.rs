@@ -37,9 +37,27 @@ pub(super) fn held_by(
         })
 }
 
-/// A version does not move forward if git has undone it, or if another tool has just replaced it.
+/// A version does not move forward if git has undone or corrected it, or a tool has replaced it.
 pub(super) fn wait_for_tool(agent: &AgentContext<'_>, state: &RolloutState) -> Option<WaitReason> {
-    wait_for_revert(agent, state).or(agent.is_settling().then_some(WaitReason::Settling))
+    wait_for_revert(agent, state)
+        .or_else(|| wait_for_correction(agent, state))
+        .or((agent.is_settling() || is_being_replaced(agent, state)).then_some(WaitReason::Settling))
+}
+
+/// Whether the tool has applied a part of the next release, and has no error.
+fn is_being_replaced(agent: &AgentContext<'_>, state: &RolloutState) -> bool {
+    let partial = state.delivery().and_then(|delivery| delivery.partial.as_ref());
+    partial.is_some_and(|partial| partial.until.is_some())
+        && agent.serving(agent.state.active.as_ref()) == Serving::AsPlanned
+}
+
+/// A candidate that ends an outage does not wait.
+pub(crate) fn wait_for_correction(agent: &AgentContext<'_>, state: &RolloutState) -> Option<WaitReason> {
+    let correction = state.delivery()?.correction.as_ref()?;
+    let tool = agent.world.other_tool.as_ref()?.tool_name();
+    let holds = agent.now < correction.until && agent.serving(agent.state.active.as_ref()) == Serving::AsPlanned;
+    (holds && !state.has_undeployed_revert())
+        .then(|| WaitReason::CorrectionNotDeployed(tool, correction.commit.clone()))
 }
 
 pub(crate) fn wait_for_revert(agent: &AgentContext<'_>, state: &RolloutState) -> Option<WaitReason> {

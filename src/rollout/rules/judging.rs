@@ -113,6 +113,12 @@ pub(super) fn judge(
     values.extend(of_required_cases(result));
     values.extend(of_pairwise(metric, result));
     values.extend(of_token_ratio(metric, result));
+    if values.iter().any(|value| !value.taken.passed || value.taken.is_held()) {
+        values[0].taken.transcripts.clone_from(&result.details.transcripts);
+    } else if let Some(cases) = values[0].taken.cases.as_mut().filter(|_| metric.verdict.is_none()) {
+        // The misses of a passed measurement lead to no rejection.
+        cases.waivable.clear();
+    }
     for JudgedValue { taken, .. } in values.iter_mut().filter(|it| metric.is_dry_run && !it.taken.passed) {
         taken.warnings.push(DRY_RUN.to_owned());
     }
@@ -135,6 +141,7 @@ fn plain(
         evidence: None,
         cases,
         pairwise: None,
+        transcripts: Vec::new(),
     }
 }
 

@@ -23,6 +23,7 @@ use crate::rollout::input::version::AgentVersion;
 use crate::rollout::rules::judging::{JudgedValue, MeasuredVersions, judge};
 use crate::rollout::rules::step_selection::StepSelection;
 use crate::rollout::rules::waiting::{Lack, Wait, WaitReason};
+use crate::rollout::rules::waivers;
 use crate::rollout::state::AnalysisProblem;
 use crate::rollout::state::measurements::{MetricRecord, TakenMeasurement, TemplateVersion};
 use crate::rollout::state::side_records::{MetricRecords, SideRecord};
@@ -90,7 +91,7 @@ impl NextMeasurement<'_> {
 
 /// What has become of the next measurement.
 pub(super) enum Reading {
-    Taken(TakenMeasurement),
+    Taken(Box<TakenMeasurement>),
     /// Its last attempt had no value.
     Error,
     /// It is not due, or has no answer yet.
@@ -140,7 +141,8 @@ impl<'a> Measuring<'a> {
         }
         let judged = measured.map(|it| (it.candidate.at, judge(metric, it, MetricRecords::of(record, &*others))));
         let due = match judged {
-            Some((at, Ok(values))) => {
+            Some((at, Ok(mut values))) => {
+                values[0].taken.warnings.extend(waivers::warning(self.agent, template.name(), metric));
                 let own = values[0].taken.clone();
                 for value in values {
                     self.add(template, metric, step, value, (record, others));
@@ -149,7 +151,7 @@ impl<'a> Measuring<'a> {
                     let run = AnalysisRun { taken: record.taken(), ..next.run };
                     self.plan(&NextMeasurement { run, ..next }, after(at.min(now), interval));
                 }
-                return Reading::Taken(own);
+                return Reading::Taken(Box::new(own));
             }
             Some((at, Err(why))) => {
                 if !metric.is_dry_run {
@@ -181,7 +183,11 @@ impl<'a> Measuring<'a> {
                 // If the request cannot be built, `find_template` has already reported the error.
                 Some(query) => ConversationRequest::new(self.agent, metric, query, before)
                     .ok()
-                    .map(|request| ConversationRequest { overdue_before: self.overdue_before(), ..request })
+                    .map(|request| ConversationRequest {
+                        overdue_before: self.overdue_before(),
+                        waived_cases: waivers::of_metric(self.agent, template.name(), metric).unwrap_or_default().cases,
+                        ..request
+                    })
                     .map(|request| MeasuredQuantity::Conversations(Box::new(request))),
                 None => Some(ask(&metric.query)),
             };
@@ -313,7 +319,10 @@ pub(super) fn find_template<'a>(agent: &'a AgentContext<'_>, step: &AnalysisStep
     })?;
     let built_in = built_in_arguments(&agent.key, &agent.stable, agent.candidate.as_ref());
     let metrics = analysis.resolved_metrics(&step.arguments, built_in);
-    let metrics = metrics.map_err(|why| format!("invalid arguments for RolloutAnalysis {name:?}: {why}"))?;
+    let mut metrics = metrics.map_err(|why| format!("invalid arguments for RolloutAnalysis {name:?}: {why}"))?;
+    for metric in &mut metrics {
+        waivers::remove_comparison(agent, name, metric);
+    }
     let mut version = TemplateVersion::of(template);
     for (metric, query) in metrics.iter().filter_map(|metric| Some((metric, metric.query.conversation()?))) {
         let request = ConversationRequest::new(agent, metric, query, None);

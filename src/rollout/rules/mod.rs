@@ -14,6 +14,7 @@
 //! | Which image does a tag such as `latest` stand for? | `floating_tags`, `pins` |
 //! | When is a step done? | `steps`, with one file for each kind |
 //! | When does an analysis pass? | `steps/analysis`, `background`, `measuring`, `judging`, `conversations` |
+//! | Why has a metric failed, and what can a person waive? | `explaining`, `waivers` |
 //! | What has no analysis checked? | `gaps` |
 //! | What if a metric has no value for a long time? | `unmeasured` |
 //! | Does an analysis go on after a restart without git? | `known_template` |
@@ -34,6 +35,7 @@ pub(crate) mod compared_values;
 pub(crate) mod conversations;
 pub(crate) mod decision;
 pub(crate) mod draining;
+mod explaining;
 pub(crate) mod floating_tags;
 pub(crate) mod gaps;
 pub(crate) mod holds;
@@ -61,4 +63,5 @@ mod trigger;
 mod unmeasured;
 mod untold;
 mod veto;
+mod waivers;
 pub(crate) mod waiting;

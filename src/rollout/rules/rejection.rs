@@ -20,6 +20,7 @@
 //! all rejections end when it has no candidate. An image automation can bring a version of a
 //! followed Deployment back, so there only a `git revert` of the rollback adds it again.
 
+use crate::api::Step;
 use crate::api::names::RETRY_ANNOTATION;
 use crate::decision::RollbackReason;
 use crate::ids::CommitSha;
@@ -29,33 +30,37 @@ use crate::rollout::input::deployed::{DeployUpdate, VersionOrigin};
 use crate::rollout::input::git::{AgentOrigin, GitView};
 use crate::rollout::input::version::AgentVersion;
 use crate::rollout::rules::transition::Transition;
-use crate::rollout::rules::{after, on_edit};
+use crate::rollout::rules::{after, on_edit, waivers};
 use crate::rollout::state::RolloutResult;
 use crate::rollout::state::active::{ActiveRollout, Phase};
 use crate::rollout::state::candidates::{FailedStep, Promotion, RejectedCandidate};
 use crate::rollout::state::cases::StableResult;
-use crate::rollout::state::failure::FailureEvidence;
+use crate::rollout::state::failure::{Explanation, FailureEvidence};
 use crate::rollout::state::known_versions::RejectionUpdate;
 
 /// Starts the rollback of a rollout, and rejects the candidate if it failed or its promotion was
 /// reverted.
 ///
-/// `detail` is a sentence for the commit message. `evidence` is set if a step has failed.
+/// `words` say why, and can be empty. `evidence` is set if a step has failed.
 pub(crate) fn roll_back(
     agent: &AgentContext<'_>,
     next: &mut Transition,
     mut rollout: ActiveRollout,
     reason: RollbackReason,
-    detail: String,
+    words: String,
     evidence: Option<FailureEvidence>,
 ) {
+    let detail = if words.is_empty() { String::new() } else { format!("{}: {words}", place(&rollout)) };
     let is_in_spec = agent.candidate.as_ref().is_some_and(|it| it.digest == rollout.candidate.digest);
     let is_reverted = reason == RollbackReason::PromotionReverted && is_in_spec;
     // The commit of an abort has already removed the version.
     let is_removed = reason == RollbackReason::Aborted && !is_in_spec && agent.is_synced();
     if reason.is_failure() && !is_removed || is_reverted {
         let left = on_edit::left_in_place(agent, &next.state, &rollout).filter(|_| reason.is_failure());
-        let detail = [detail].into_iter().chain(left).collect::<Vec<_>>().join("; ");
+        let with_left = |text: String| [text].into_iter().chain(left.clone()).collect::<Vec<_>>().join("; ");
+        let explanation = explain(agent, &words, evidence.as_ref())
+            .map(|explanation| Box::new(Explanation { cause: with_left(explanation.cause.clone()), ..explanation }));
+        let detail = with_left(detail);
         on_edit::withdraw_proof(agent, &mut next.state, &rollout);
         after::record_rejection(agent, &mut next.state, &rollout.candidate.digest);
         let failed_step = match evidence.zip(rollout.steps_done()) {
@@ -66,6 +71,7 @@ pub(crate) fn roll_back(
         };
         next.state.reject(RejectedCandidate {
             failed_step,
+            explanation,
             rollout: rollout.id.clone(),
             candidate: rollout.candidate.clone(),
             reason,
@@ -85,6 +91,35 @@ pub(crate) fn roll_back(
     next.facts.push(Fact::RolledBack { rollout: rollout.id.clone(), title, reason });
     rollout.phase = Phase::RollingBack { reason };
     next.state.active = Some(rollout);
+}
+
+/// Where a rollout stands, for a commit message.
+fn place(rollout: &ActiveRollout) -> String {
+    match (&rollout.phase, rollout.step()) {
+        (Phase::Stepping(progress), Some(position)) => {
+            let step = rollout.steps.get(progress.steps_done).and_then(Step::read);
+            let step = step.as_ref().map(ToString::to_string).unwrap_or_default();
+            format!("Step {} of {}: {step}", position.number, position.of)
+        }
+        _ => "All steps were completed".to_owned(),
+    }
+}
+
+/// What a rejection says about itself. `None`: nothing beyond its reason.
+fn explain(agent: &AgentContext<'_>, words: &str, evidence: Option<&FailureEvidence>) -> Option<Explanation> {
+    let Some(mut explanation) = evidence.and_then(|evidence| evidence.explanation.as_deref().cloned()) else {
+        return (!words.is_empty()).then(|| Explanation { cause: words.to_owned(), ..Explanation::default() });
+    };
+    if waivers::is_for_other_version(agent, &explanation.waivable) {
+        explanation.cause += "; the waiver in git is for another version";
+    }
+    // The rollback can remove the annotation, and the next waiver has to include it.
+    if !explanation.waivable.is_empty() {
+        for tests in waivers::in_force(agent) {
+            tests.add_to(&mut explanation.waivable);
+        }
+    }
+    Some(explanation)
 }
 
 /// Updates the rejected candidates from the newest commit: allows those that a person added again,
@@ -176,6 +211,7 @@ fn record_revert(agent: &AgentContext<'_>, next: &mut Transition, promotion: Pro
             detail: "It was promoted, and the commit of the promotion was reverted.".to_owned(),
             metrics: Vec::new(),
             failed_step: None,
+            explanation: None,
             at: agent.now,
             commit: agent.world.origin.synced().cloned(),
             removed_by: None,

@@ -107,6 +107,10 @@ pub(crate) fn targets(
     rollout: Option<&ActiveRollout>,
     record: &PodRecord,
 ) -> DeploymentTargets {
+    if agent.is_app_deleted() {
+        let target = DeploymentTarget::Delete;
+        return DeploymentTargets { stable: target, candidate: target, scale_down_can_wait: false };
+    }
     let targets = match rollout {
         Some(rollout) => targets_of_rollout(agent, rollout, record),
         None => targets_without_rollout(agent, record),

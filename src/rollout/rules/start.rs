@@ -17,7 +17,7 @@ use crate::rollout::rules::waiting::WaitReason;
 use crate::rollout::rules::{after, on_edit, pack_content, settled};
 use crate::rollout::state::StableVersion;
 use crate::rollout::state::active::{ActiveRollout, Baseline, OnTrial};
-use crate::rollout::state::candidates::RejectedCandidate;
+use crate::rollout::state::candidates::{CandidateVersion, RejectedCandidate};
 use crate::rollout::state::recorded::RolloutState;
 use crate::workload::AgentSide;
 
@@ -179,10 +179,12 @@ pub(crate) fn start_unchecked(agent: &AgentContext<'_>, next: &mut Transition, r
         replaces: replaces.map(|rollout| rollout.id.clone()),
     });
     next.wake_at = Some(agent.now);
+    // The commit with the new steps has not made the version.
+    let commit = replaces.and_then(|rollout| rollout.candidate.commit.clone());
     let rollout = ActiveRollout {
         id,
         started_at: agent.now,
-        candidate: candidate.to_candidate(),
+        candidate: CandidateVersion { commit, ..candidate.to_candidate() },
         stable: agent.stable.digest.clone(),
         baseline: replaces
             .map_or_else(|| Some(baseline(agent, &candidate.written)), |rollout| rollout.baseline.clone()),

@@ -106,6 +106,9 @@ pub(crate) enum PhaseOutcome {
 /// Decides the next state.
 pub(crate) fn next(agent: &AgentContext<'_>) -> Transition {
     let mut next = decide(agent);
+    if let Some((candidate, commit)) = agent.candidate.as_ref().zip(agent.world.telling.commit.as_ref()) {
+        next.state.add_commit_of(&candidate.digest, commit);
+    }
     if !background::goes_on(&agent.state, &next.state) {
         next.state.background = None;
     }
@@ -250,13 +253,9 @@ fn decide(agent: &AgentContext<'_>) -> Transition {
         }
         PhaseOutcome::RollBack(reason) => rejection::roll_back(agent, &mut next, rollout, reason, String::new(), None),
         PhaseOutcome::Fail(CandidateFailure { reason, detail, evidence, .. }) => {
-            let detail = format!("{}: {detail}", place(&rollout));
             rejection::roll_back(agent, &mut next, rollout, reason, detail, Some(evidence));
         }
-        PhaseOutcome::Vetoed(reason, words) => {
-            let detail = format!("{}: {words}", place(&rollout));
-            rejection::roll_back(agent, &mut next, rollout, reason, detail, None);
-        }
+        PhaseOutcome::Vetoed(reason, words) => rejection::roll_back(agent, &mut next, rollout, reason, words, None),
         // Without a rollout, the routes would return to stable.
         PhaseOutcome::Finish if agent.serving(Some(&rollout)).substitute() == Some(Substitute::RolledBackCandidate) => {
             finish(agent, &mut next, rollout);
@@ -482,18 +481,6 @@ pub(crate) fn at_step(agent: &AgentContext<'_>, index: usize) -> Phase {
         Phase::Stepping(StepProgress::start(index, agent.now, pods))
     } else {
         Phase::AwaitingPromotion { since: agent.now, commit: agent.world.origin.synced().cloned(), pods }
-    }
-}
-
-/// Where a rollout stands, for a commit message.
-fn place(rollout: &ActiveRollout) -> String {
-    match (&rollout.phase, rollout.step()) {
-        (Phase::Stepping(progress), Some(position)) => {
-            let step = rollout.steps.get(progress.steps_done).and_then(Step::read);
-            let step = step.as_ref().map(ToString::to_string).unwrap_or_default();
-            format!("Step {} of {}: {step}", position.number, position.of)
-        }
-        _ => "All steps were completed".to_owned(),
     }
 }
 

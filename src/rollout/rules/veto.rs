@@ -39,6 +39,10 @@ pub(super) fn withdrawal(
     rollout: &ActiveRollout,
     outcome: &PhaseOutcome,
 ) -> Option<PhaseOutcome> {
+    // The missing pods must not count against the version.
+    if agent.is_app_deleted() && rollout.is_on_trial() {
+        return Some(PhaseOutcome::RollBack(RollbackReason::Withdrawn));
+    }
     let is_reverted = agent.safeguards.maintains_stable && state.has_undeployed_revert() && agent.is_synced();
     let waits = rollout.is_on_trial() && matches!(outcome, PhaseOutcome::Stay(_));
     let can_return = agent.serving(Some(rollout)) == Serving::AsPlanned && state.pods.timers.failure.is_none();

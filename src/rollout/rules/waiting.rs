@@ -12,7 +12,7 @@ use crate::api::conditions::Reason;
 use crate::api::duration::render_duration;
 use crate::api::names;
 use crate::decision::RollbackReason;
-use crate::ids::{AgentKey, RolloutId};
+use crate::ids::{AgentKey, CommitSha, RolloutId};
 use crate::rollout::input::freeze::ActiveFreeze;
 use crate::rollout::input::measurement::{MeasurementRequest, UpcomingMeasurement};
 use crate::rollout::rules::trigger::TriggerWait;
@@ -150,6 +150,8 @@ pub(crate) enum WaitReason {
     EarlierCandidate,
     /// Git has undone the version of a followed Deployment, and this tool has not applied that.
     RevertNotDeployed(&'static str),
+    /// Git has changed the candidate again with this commit, which this tool has not applied.
+    CorrectionNotDeployed(&'static str, CommitSha),
     /// Another tool has just changed the version again. This also holds the next step.
     Settling,
     /// The CRD of AgentRollouts is not installed.
@@ -273,6 +275,7 @@ impl WaitReason {
             | Self::DecidedElsewhere
             | Self::EarlierCandidate
             | Self::RevertNotDeployed(_)
+            | Self::CorrectionNotDeployed(..)
             | Self::Settling
             | Self::NotRecorded(None)
             | Self::Trigger(_) => None,
@@ -300,6 +303,9 @@ impl WaitReason {
             Self::Git { .. } => (WaitCause::Git, "the git server to answer".to_owned()),
             Self::Routes => (Routes, "the routes to change".to_owned()),
             Self::RevertNotDeployed(tool) => (Commit, format!("{tool} to deploy the revert that git has")),
+            Self::CorrectionNotDeployed(tool, commit) => {
+                (Commit, format!("{tool} to deploy commit {}, which replaces this release", commit.short()))
+            }
             Self::Settling => (Commit, "a change of the Deployment or its ConfigMaps to settle".to_owned()),
             Self::Service { hides: true } => (Routes, "the Service to select only the pods of stable".to_owned()),
             Self::Service { hides: false } => (Routes, "the Service to select the pods of the candidate".to_owned()),
@@ -345,6 +351,7 @@ impl fmt::Display for WaitReason {
             | Self::FirstMeasurement(_)
             | Self::EarlierCandidate
             | Self::RevertNotDeployed(_)
+            | Self::CorrectionNotDeployed(..)
             | Self::Settling
             | Self::SwitchedOff
             | Self::Registration

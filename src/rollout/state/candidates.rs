@@ -1,10 +1,19 @@
 //! A candidate, and what the state keeps of it after its rollout.
 
+use std::fmt;
+
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use super::failure::Explanation;
+use crate::api::version::title::is_vague;
+use crate::api::waiver::WaivedTests;
 use crate::decision::{MetricSummary, RollbackReason};
-use crate::ids::{CommitSha, Digest, RolloutId};
+use crate::ids::{AgentKey, CommitSha, Digest, RolloutId};
+use crate::text::{one_line, shorten, without_controls};
+
+/// Git's convention for the length of a subject.
+const MAX_SUBJECT: usize = 72;
 
 /// The version of a candidate, with its names for people.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,6 +33,41 @@ pub(crate) struct CandidateVersion {
     /// `workloadRef`, or a release before 0.6.0 has recorded it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) has_new_image: Option<bool>,
+    /// The commit of an edit, once it is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) commit: Option<ReleaseCommit>,
+}
+
+/// The commit behind a version.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ReleaseCommit {
+    pub(crate) hash: CommitSha,
+    pub(crate) subject: String,
+}
+
+impl ReleaseCommit {
+    pub(crate) fn new(hash: CommitSha, subject: &str) -> Self {
+        Self { hash, subject: shorten(&without_controls(&one_line(subject)), MAX_SUBJECT) }
+    }
+}
+
+impl fmt::Display for ReleaseCommit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} \"{}\"", self.hash.short(), self.subject)
+    }
+}
+
+impl CandidateVersion {
+    /// What its author calls it. Unlike the `title`, it differs between two edits of a prompt.
+    pub(crate) fn name(&self) -> String {
+        let title = &self.title;
+        match (&self.commit, is_vague(title)) {
+            (Some(commit), true) => commit.to_string(),
+            (Some(commit), false) => format!("{title} from {commit}"),
+            (None, true) => format!("{title} (digest {:.7})", self.digest.as_str()),
+            (None, false) => title.clone(),
+        }
+    }
 }
 
 /// A candidate that was rolled back and does not start again.
@@ -54,6 +98,37 @@ pub(crate) struct RejectedCandidate {
     /// Set if the version of a followed Deployment has failed, and not after an abort.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) failed_step: Option<FailedStep>,
+    /// `None`: the `detail` says all, or a release before 0.6.0 has recorded it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) explanation: Option<Box<Explanation>>,
+}
+
+impl RejectedCandidate {
+    /// Why it was rolled back, beyond the `reason`. Can be empty.
+    pub(crate) fn cause(&self) -> &str {
+        self.explanation.as_ref().map_or(&self.detail, |explanation| &explanation.cause)
+    }
+
+    pub(crate) fn summary(&self) -> String {
+        rollback_summary(&self.candidate.name(), &self.reason.to_string(), self.cause())
+    }
+
+    /// What `serin retry --accept` waives.
+    pub(crate) fn waivable(&self) -> &[WaivedTests] {
+        self.explanation.as_ref().map_or(&[], |explanation| &explanation.waivable)
+    }
+
+    /// How to overrule the verdict. `None`: no waiver would help.
+    pub(crate) fn accept_hint(&self, agent: &AgentKey) -> Option<String> {
+        let hint = format!("if the change is intended, run `serin retry {agent} --accept REASON`");
+        (!self.waivable().is_empty()).then_some(hint)
+    }
+}
+
+/// How all commands word a rollback.
+pub(crate) fn rollback_summary(name: &str, reason: &str, cause: &str) -> String {
+    let colon = if cause.is_empty() { "" } else { ": " };
+    format!("rolled back {name} ({reason}){colon}{cause}")
 }
 
 /// What a revert has to know about a failure.

@@ -24,6 +24,12 @@ pub(crate) struct TestedCases {
     /// With `confirm`, what the repeats show. Flaky and fixed cases then count as `passed`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) confirmation: Option<Box<Confirmation>>,
+    /// The cases with a wrong answer that a person may accept.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) waivable: Vec<String>,
+    /// Whether a case has failed for lack of an answer, which nobody may accept.
+    #[serde(rename = "hasUnansweredFailure", default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_unanswered_failure: bool,
 }
 
 /// A case that the candidate has failed.

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::cases::StableResult;
 use super::restart::RestartId;
+use crate::api::waiver::WaivedTests;
 use crate::decision::RollbackReason;
 
 /// `status.pods.failure` of an AgentRollout. No step runs while it exists.
@@ -25,16 +26,33 @@ pub(crate) struct HeldFailure {
 }
 
 /// What a failure says about both versions.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct FailureEvidence {
     pub(crate) has_required_case: bool,
     /// `Passed`: stable has passed one of the failed cases. `Failed`: it shares the whole failure.
     pub(crate) stable: StableResult,
+    /// `None`: the message of the failure says it best.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) explanation: Option<Box<Explanation>>,
+}
+
+/// Why a version has failed, and what a person can do about it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct Explanation {
+    /// One sentence, without the step.
+    pub(crate) cause: String,
+    /// What `serin retry --accept` waives. Empty: the failure cannot be accepted.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) waivable: Vec<WaivedTests>,
+    /// Whether the answers to test conversations have failed, so that the history may have them.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_cases: bool,
 }
 
 impl FailureEvidence {
-    pub(crate) const NONE: Self = Self { has_required_case: false, stable: StableResult::Unknown };
+    pub(crate) const NONE: Self = Self { has_required_case: false, stable: StableResult::Unknown, explanation: None };
 }
 
 /// `status.pods.standIn`: why candidates serve without having passed. It outlasts their rollouts.

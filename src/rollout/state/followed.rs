@@ -22,6 +22,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+use super::delivery::DeliveryRecord;
 use super::format::is_default;
 use super::recorded::RolloutState;
 use super::replaced::{ChangedTests, ReplacedRelease};
@@ -40,6 +41,7 @@ pub(crate) struct DeployRecord {
     /// The releases between stable and `version`, oldest first.
     pub(crate) replaced: Vec<ReplacedRelease>,
     pub(crate) tests: Option<ChangedTests>,
+    pub(crate) delivery: DeliveryRecord,
 }
 
 /// The version that the Deployment and its ConfigMaps have.
@@ -215,6 +217,8 @@ struct StoredRecord {
     replaced: Vec<ReplacedRelease>,
     #[serde(skip_serializing_if = "Option::is_none")]
     tests: Option<ChangedTests>,
+    #[serde(skip_serializing_if = "is_default")]
+    delivery: DeliveryRecord,
 }
 
 impl From<StoredRecord> for DeployRecord {
@@ -238,6 +242,7 @@ impl From<StoredRecord> for DeployRecord {
             passed_steps,
             replaced,
             tests,
+            delivery,
         } = stored;
         let revert = if is_reverted {
             RevertProgress::Committed
@@ -257,6 +262,7 @@ impl From<StoredRecord> for DeployRecord {
             }),
             replaced,
             tests,
+            delivery,
             changes: LastChanges { pushed: searched, applied, unconfirmed, overtaken },
             stable: StableCommits { origin: stable, applied: good, foreign: good_foreign },
         }
@@ -275,6 +281,7 @@ impl From<DeployRecord> for StoredRecord {
             passed_steps: record.version.as_ref().map_or(0, |version| version.passed_steps),
             replaced: record.replaced,
             tests: record.tests,
+            delivery: record.delivery,
             searched: record.changes.pushed,
             applied: record.changes.applied,
             good: record.stable.applied,

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::format::is_default;
 use super::restart::RestartId;
 use crate::api::Version;
+use crate::api::workload::ReleaseStamp;
 use crate::api::workload::{ImagePins, helper_tags};
 use crate::ids::Digest;
 
@@ -27,6 +28,9 @@ pub(crate) struct ImageRecord {
     /// Whether the tags have to be pulled because a stable container has got another image.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) needs_pull: bool,
+    /// The last stamp that has come without a new version. It sets `needs_pull` too.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) stamp: Option<ReleaseStamp>,
     /// The digests besides the recorded ones that unpinned stable pods reported from the start.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) tolerated: BTreeSet<String>,

@@ -18,7 +18,7 @@ use crate::api::version::content::VersionContent;
 use crate::api::version::{Version, has_steps};
 use crate::ids::{CommitSha, Digest, RolloutId};
 use crate::object::Object;
-use crate::rollout::state::candidates::{Promotion, RejectedCandidate};
+use crate::rollout::state::candidates::{CandidateVersion, Promotion, RejectedCandidate, ReleaseCommit};
 use crate::rollout::state::format::or_default;
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::releases::{PastRelease, ReleaseRun};
@@ -245,6 +245,34 @@ impl RolloutState {
         let (undone, others) = mem::take(&mut self.promotions).into_iter().partition(|it| it.from == *stable);
         self.promotions = others;
         undone
+    }
+
+    /// The candidate of a rollout, if the state still has it.
+    pub(crate) fn candidate_of(&self, rollout: &RolloutId) -> Option<&CandidateVersion> {
+        self.candidates().find(|(id, _)| *id == rollout).map(|(_, candidate)| candidate)
+    }
+
+    /// The candidate in progress, the rejected ones, and the promoted ones.
+    pub(crate) fn candidates(&self) -> impl Iterator<Item = (&RolloutId, &CandidateVersion)> {
+        let active = self.active.iter().map(|active| (&active.id, &active.candidate));
+        let rejected = self.rejected.iter().map(|rejected| (&rejected.rollout, &rejected.candidate));
+        let promoted = self.promotions.iter().map(|promotion| (&promotion.rollout, &promotion.candidate));
+        active.chain(rejected).chain(promoted)
+    }
+
+    /// Whether a version is in progress or rejected, and its commit is not known.
+    pub(crate) fn lacks_commit_of(&self, version: &Digest) -> bool {
+        let active = self.active.iter().map(|active| &active.candidate);
+        let mut all = active.chain(self.rejected.iter().map(|rejected| &rejected.candidate));
+        all.any(|candidate| candidate.digest == *version && candidate.commit.is_none())
+    }
+
+    pub(crate) fn add_commit_of(&mut self, version: &Digest, commit: &ReleaseCommit) {
+        let active = self.active.iter_mut().map(|active| &mut active.candidate);
+        let all = active.chain(self.rejected.iter_mut().map(|rejected| &mut rejected.candidate));
+        for candidate in all.filter(|candidate| candidate.digest == *version) {
+            candidate.commit.get_or_insert_with(|| commit.clone());
+        }
     }
 
     /// Whether the candidate with this digest, as written, is settled.

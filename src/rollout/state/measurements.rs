@@ -15,6 +15,7 @@ use crate::object::{Object, short_hash};
 use crate::rollout::state::cases::{FailedCase, TestedCases, name_cases};
 use crate::rollout::state::confirmation::Confirmation;
 use crate::rollout::state::pairwise::{NOT_WORSE, PairwiseResult};
+use crate::rollout::state::transcript::CaseTranscript;
 use crate::text::{inert, shorten};
 
 /// How many characters of a query are recorded. The template has all of it.
@@ -67,6 +68,9 @@ pub(crate) struct TakenMeasurement {
     /// The result of `pairwise`. Stored data can lack it, so read it with [`PairwiseResult::of`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) pairwise: Option<PairwiseResult>,
+    /// The cases with a miss, if the measurement has failed or waits for a person.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) transcripts: Vec<CaseTranscript>,
 }
 
 impl TakenMeasurement {
@@ -84,6 +88,7 @@ impl TakenMeasurement {
     pub(crate) fn for_cluster(&self) -> Self {
         Self {
             warnings: Vec::new(),
+            transcripts: Vec::new(),
             cases: self.cases.clone().map(TestedCases::without_answers),
             pairwise: self.pairwise.clone().map(PairwiseResult::without_answers),
             ..*self
@@ -122,6 +127,9 @@ impl MetricRecord {
         *count = count.saturating_add(1);
         let earlier = self.last.iter_mut().filter_map(|taken| taken.cases.as_mut()?.confirmation.as_mut());
         earlier.for_each(|confirmation| confirmation.cases.clear());
+        if !measurement.transcripts.is_empty() {
+            self.last.iter_mut().for_each(|taken| taken.transcripts.clear());
+        }
         self.last.push(measurement);
         let surplus = self.last.len().saturating_sub(max);
         self.last.drain(..surplus);

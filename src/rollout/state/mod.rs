@@ -13,6 +13,8 @@ pub(crate) mod background;
 pub(crate) mod candidates;
 pub(crate) mod cases;
 pub(crate) mod confirmation;
+pub(crate) mod delivery;
+pub(crate) mod excerpt;
 pub(crate) mod failure;
 pub(crate) mod first_test;
 pub(crate) mod followed;
@@ -31,6 +33,7 @@ pub(crate) mod side_records;
 pub(crate) mod stability;
 pub(crate) mod stable_check;
 mod suspension;
+pub(crate) mod transcript;
 pub(crate) mod untold;
 
 use jiff::Timestamp;

@@ -107,6 +107,7 @@ impl PairwiseResult {
             }),
             cases: Some(stored.encode_cases()),
             pairwise: Some(stored),
+            transcripts: Vec::new(),
         }
     }
 
@@ -150,7 +151,7 @@ impl PairwiseResult {
             total: self.tally.total(),
             passed: self.tally.wins + self.tally.ties,
             failed: failed.collect(),
-            confirmation: None,
+            ..TestedCases::default()
         }
     }
 

@@ -108,7 +108,7 @@ impl<'a> MetricRecords<'a> {
             Some(StableResult::Failed) if is_worse => StableResult::Unknown,
             best => best.unwrap_or(StableResult::Unknown),
         };
-        FailureEvidence { has_required_case, stable }
+        FailureEvidence { has_required_case, stable, explanation: None }
     }
 
     /// The mean of stable in the last measurement of a comparison.

@@ -5,7 +5,7 @@ use std::fmt;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::{NO_PROVIDERS, first_version, guarded, images};
+use super::{NO_PROVIDERS, delivery, first_version, guarded, images};
 use crate::api::conditions::{ConditionType, Reason};
 use crate::api::workload::workload_kind;
 use crate::object::Object;
@@ -226,6 +226,7 @@ fn summary(agent: &AgentContext<'_>, next: &Transition, conditions: &[Condition]
     let needs_person = |condition: &Condition| match condition.kind {
         ConditionType::Synced => condition.reason != Reason::NotPromoted,
         ConditionType::RolloutActive => condition.reason.stops_rollout(),
+        ConditionType::Released if condition.reason == Reason::DeployFailed => true,
         _ => condition.is_failure() || has_timed_out(condition),
     };
     if let Some(problem) = conditions.iter().find(|condition| needs_person(condition)) {
@@ -243,6 +244,7 @@ fn summary(agent: &AgentContext<'_>, next: &Transition, conditions: &[Condition]
     let undeployed = if is_held { holds::wait_for_revert(agent, &next.state) } else { None };
     let undeployed = undeployed.as_ref().map(ToString::to_string);
     let message = message.or_else(|| reverting(agent, next)).or_else(|| retrying(agent, next)).or(undeployed);
+    let message = message.or_else(|| delivery::partial(agent, &next.state).map(|(_, message)| message));
     let check = if is_on_trial { None } else { images::pending_pull(agent, &next.state) };
     let message = message.or(check).or_else(|| first_version::pending_test(agent, &next.state))?;
     Some(Condition::is_true(ConditionType::Reconciling, Reason::Progressing, message))

@@ -20,6 +20,10 @@ pub(crate) struct StatusDetails {
     /// How many manual changes unsuspending overwrites. Set with the condition `Suspended`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) manual_changes: Option<usize>,
+    /// The name of the candidate, if that is not its title. Only the status branch has it, because
+    /// the cluster has the whole state.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) candidate_name: Option<String>,
 }
 
 /// The release that the condition `Released` is about.
@@ -33,6 +37,34 @@ pub(crate) struct ReleaseDetails {
     /// Whether it has just arrived, so that the rest of the status describes the previous release.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_settling: bool,
+    /// Whether it gets no verdict, because a newer commit waits behind it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_replaced: bool,
+    /// The recent commits to `revertPaths`, newest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) commits: Vec<CommitDetails>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct CommitDetails {
+    pub(crate) commit: CommitSha,
+    #[serde(flatten)]
+    pub(crate) progress: CommitProgress,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "state")]
+pub(crate) enum CommitProgress {
+    /// It is not known to be deployed.
+    Pending { message: String },
+    /// The release has it, so the condition `Released` is its verdict.
+    Deployed,
+    /// Stable has run it, and another release has followed.
+    Released,
+    /// It was rolled back, or the tool has given up.
+    Failed { message: String },
+    /// Another release has come before its verdict.
+    Replaced,
 }
 
 /// Where the revert of a rejected version stands.

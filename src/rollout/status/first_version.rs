@@ -38,7 +38,7 @@ pub(super) fn warning(state: &RolloutState) -> Option<String> {
 }
 
 pub(super) fn pending_test(agent: &AgentContext<'_>, state: &RolloutState) -> Option<String> {
-    if state.active.is_some() || agent.total_replicas() == 0 {
+    if state.active.is_some() || agent.total_replicas() == 0 || agent.is_app_deleted() {
         return None;
     }
     if result(state) == Some(&FirstTestResult::Pending) {

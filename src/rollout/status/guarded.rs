@@ -1,11 +1,11 @@
 //! What the status says about a followed Deployment, and its warnings for an adopted one.
 
 use super::conditions::Condition;
-use super::{first_version, images, outage};
+use super::{delivery, first_version, images, outage};
 use crate::api::conditions::{ConditionType, Reason};
 use crate::api::neighbours::{REREAD_ADVICE, reread_config_maps};
 use crate::api::version::{OnEdit, WORKLOAD_TEMPLATE};
-use crate::api::workload::revert_paths;
+use crate::api::workload::{pod_source, revert_paths};
 use crate::ids::Weight;
 use crate::object::fields::changed_leaves;
 use crate::rollout::input::context::AgentContext;
@@ -25,6 +25,8 @@ pub(super) fn condition(agent: &AgentContext<'_>, state: &RolloutState) -> Optio
         return Some(Condition::is_false(ConditionType::Guarded, reason, why));
     }
     objects.deployment.as_ref()?;
+    // An agent that is in no source never gets the template.
+    pod_source(&agent.world.agent).template()?;
     let scope = "the pod template and its ConfigMaps are guarded; \
                  Secrets, Services, database migrations and other workloads are not";
     let mut sentences = vec![scope.to_owned()];
@@ -75,7 +77,7 @@ pub(super) fn problem(
         (Reason::OtherAutoscaler, format!("not guarded: {why}"))
     } else if pods > 0 {
         let when = if state.stable.is_some() {
-            ", or with `kubectl scale` if git has 0"
+            ", or with `kubectl scale` if git has 0; to scale the agent, set its `runtime.replicas`"
         } else {
             " once the stable pods are ready"
         };
@@ -94,7 +96,7 @@ pub(super) fn problem(
                 .to_owned(),
         )
     } else {
-        return None;
+        delivery::failure(agent, state)?
     })
 }
 

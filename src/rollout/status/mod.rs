@@ -2,6 +2,7 @@
 //! rollout reads it.
 
 mod conditions;
+mod delivery;
 pub(crate) mod details;
 mod endpoints;
 mod first_version;
@@ -72,7 +73,8 @@ pub(crate) fn render(
     if let Some(rollout) = rollout(agent, report, problems) {
         status.insert("rollout".into(), rollout);
     }
-    let details = StatusDetails { release: released.details, revert: report.revert.clone(), manual_changes: None };
+    let details =
+        StatusDetails { release: released.details, revert: report.revert.clone(), ..StatusDetails::default() };
     if !details.is_empty() {
         status.insert("details".into(), json!(details));
     }

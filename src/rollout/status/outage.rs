@@ -6,6 +6,7 @@ use crate::api::conditions::Reason;
 use crate::api::workload::{CutOff, pod_source};
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::serving::{Serving, Substitute};
+use crate::rollout::rules::conversations::test_secrets;
 use crate::rollout::state::active::ActiveRollout;
 use crate::rollout::state::failure::HeldFailure;
 use crate::rollout::state::first_test::FirstTestResult;
@@ -85,7 +86,14 @@ fn finding(agent: &AgentContext<'_>, state: &RolloutState) -> Option<String> {
     }
     let check = state.pods.running.stable_check.as_ref()?;
     match &check.finding {
-        StableFinding::Down { why, .. } => Some(format!("stable does not answer test messages ({why})")),
+        StableFinding::Down { why, is_refusal, .. } => {
+            let secrets = if *is_refusal { some_of(test_secrets(agent)) } else { String::new() };
+            let advice = format!("; after a key rotation, first update Secret {secrets}, which the tests use");
+            Some(format!(
+                "stable does not answer test messages ({why}){}",
+                if secrets.is_empty() { "" } else { &advice }
+            ))
+        }
         StableFinding::FailsCase { why } => {
             Some(format!("stable keeps failing case \"{}\" ({why})", inert(&check.suspect.as_ref()?.name)))
         }

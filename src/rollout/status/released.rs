@@ -5,19 +5,22 @@ use serde::Deserialize as _;
 use super::conditions::{Condition, why_not_synced};
 use super::details::{ReleaseDetails, StatusDetails};
 use super::revert::reverting;
-use super::{first_version, guarded};
+use super::{delivery, first_version, guarded};
 use crate::api::conditions::{ConditionType, Reason};
 use crate::object::Object;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployed::{DeployUpdate, ReleaseId, VersionOrigin};
+use crate::rollout::input::measurement::NEITHER_ANSWERS;
 use crate::rollout::input::pod::PodState;
 use crate::rollout::rules::floating_tags::awaits_pull;
+use crate::rollout::rules::holds::wait_for_correction;
 use crate::rollout::rules::pods::missing;
 use crate::rollout::rules::restarts;
 use crate::rollout::rules::stable_tests::is_message_pending;
 use crate::rollout::rules::transition::Transition;
 use crate::rollout::rules::waiting::WaitReason;
 use crate::rollout::state::active::Phase;
+use crate::rollout::state::recorded::RolloutState;
 use crate::workload::AgentSide;
 
 const KIND: ConditionType = ConditionType::Released;
@@ -54,10 +57,14 @@ pub(super) fn render(agent: &AgentContext<'_>, next: &Transition) -> Released {
     } else {
         StatusDetails::read(&agent.world.agent).release.is_some_and(|earlier| earlier.is_settling)
     };
-    Released {
-        condition: Some(condition),
-        details: Some(ReleaseDetails { id: release.to_string(), message, is_settling }),
-    }
+    let details = ReleaseDetails {
+        id: release.to_string(),
+        message,
+        is_settling,
+        is_replaced: reason == Reason::Refused && wait_for_correction(agent, &next.state).is_some(),
+        commits: delivery::commits(&next.state, &agent.key.namespace),
+    };
+    Released { condition: Some(condition), details: Some(details) }
 }
 
 /// What the status of a live `agent` says about a `release`. `None`: it is about another one.
@@ -77,6 +84,9 @@ fn verdict(agent: &AgentContext<'_>, next: &Transition) -> (Reason, String) {
     if agent.is_settling() {
         return pending(JUST_CHANGED);
     }
+    if let Some(verdict) = delivery::partial(agent, state) {
+        return verdict;
+    }
     if restarts::is_due(agent) {
         return pending("Serin is processing a restart");
     }
@@ -91,12 +101,15 @@ fn verdict(agent: &AgentContext<'_>, next: &Transition) -> (Reason, String) {
     if let Some(candidate) = &agent.candidate {
         if let Some(rejected) = state.rejection(&candidate.digest) {
             let reason = if reverting(agent, next).is_some() { Reason::Reverting } else { Reason::Rejected };
-            let colon = if rejected.detail.is_empty() { "" } else { ": " };
-            let title = &rejected.candidate.title;
-            return (reason, format!("rolled back {title}: {}{colon}{}", rejected.reason, rejected.detail));
+            let parts = [rejected.summary()].into_iter().chain(rejected.accept_hint(&agent.key));
+            return (reason, Vec::from_iter(parts).join("; "));
+        }
+        // This reason also ends the hooks that run the 0.5.0 CLI.
+        if let Some(correction) = wait_for_correction(agent, state) {
+            return (Reason::Refused, correction.to_string());
         }
         return match &next.waiting {
-            Some(why @ WaitReason::FailureKept(_)) => {
+            Some(why) if has_failed_beside_broken_stable(why, state) => {
                 let outage = without_answers(agent, next).map(|(_, outage)| format!("; {outage}"));
                 (Reason::Rejected, format!("{why}{}", outage.unwrap_or_default()))
             }
@@ -130,6 +143,16 @@ fn verdict(agent: &AgentContext<'_>, next: &Transition) -> (Reason, String) {
         message = format!("{message}; warning: {warning}");
     }
     (Reason::Stable, message)
+}
+
+/// Whether the candidate is kept, or serves in place of stable and gives no answer either.
+fn has_failed_beside_broken_stable(waiting: &WaitReason, state: &RolloutState) -> bool {
+    match waiting {
+        WaitReason::CannotMeasure { message, .. } => {
+            state.pods.running.stand_in.is_some() && message.contains(NEITHER_ANSWERS)
+        }
+        other => matches!(other, WaitReason::FailureKept(_)),
+    }
 }
 
 /// The verdict on a stable version that gives users no answer.

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::details::RevertState;
-use super::{first_version, guarded, images, revert, traffic};
+use super::{delivery, first_version, guarded, images, revert, traffic};
 use crate::api::conditions::Reason;
 use crate::decision::{Decision, Outcome, RollbackReason};
 use crate::ids::{RolloutId, Weight};
@@ -249,6 +249,7 @@ fn message(agent: &AgentContext<'_>, next: &Transition, waiting: Option<&str>) -
         Some(message).filter(|message| !message.is_empty()),
         guarded::real_share(agent, &next.state),
         guarded::releases_behind(&next.state),
+        delivery::note(agent, next),
         revert::outdated_tests(&next.state),
         traffic::caveat(agent, &next.state).map(str::to_owned),
         images::pending_pull(agent, &next.state),

@@ -109,6 +109,9 @@ fn not_reverting(agent: &AgentContext<'_>, next: &Transition) -> Option<String> 
         return None;
     }
     let rejected = unreverted_edit(agent, next)?;
+    if let Some(overrides) = next.state.delivery().and_then(|delivery| delivery.overrides.as_ref()) {
+        return Some(format!("{DEPLOYMENT_HAS}, {}; {}", rejected.candidate.title, override_advice(overrides)));
+    }
     let advice = match next.state.deployed_commit() {
         Some(commit) if has_commit_to_revert(agent, &next.state, rejected) => {
             format!("revert commit {}, and deploy that", commit.short())
@@ -116,6 +119,10 @@ fn not_reverting(agent: &AgentContext<'_>, next: &Transition) -> Option<String> 
         _ => "deploy the stable version again".to_owned(),
     };
     Some(format!("{DEPLOYMENT_HAS}, {}; this cluster has `decisions: false`, so {advice}", rejected.candidate.title))
+}
+
+pub(crate) fn override_advice(overrides: &str) -> String {
+    format!("it differs from stable in {overrides}, so Serin reverts no commit; correct or remove that override")
 }
 
 fn unreverted_edit<'a>(agent: &AgentContext<'_>, next: &'a Transition) -> Option<&'a RejectedCandidate> {
@@ -133,6 +140,7 @@ fn has_commit_to_revert(agent: &AgentContext<'_>, state: &RolloutState, rejected
     let is_in_doubt = rejected.failed_step.map_or(has_several, |step| step.is_shared);
     state.deployed_commit().is_some()
         && !is_in_doubt
+        && state.delivery().is_none_or(|delivery| delivery.overrides.is_none())
         && !revert_paths(&agent.world.agent).is_empty()
         && rejected.removed_by.is_none()
         && state.pods.running.images.moved_tag(stable, &candidate.written, &agent.key.namespace).is_none()

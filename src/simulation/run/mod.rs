@@ -69,6 +69,7 @@ impl Scenario {
         &self,
         directory: &TreePath,
         manifests: BTreeMap<TreePath, Vec<u8>>,
+        observer: Option<StateObserver>,
     ) -> Result<String, ScenarioError> {
         let start: Timestamp = START.parse().expect("a valid time");
         let root = self.path.as_deref().map_or_else(|| directory.clone(), TreePath::normal);
@@ -79,6 +80,7 @@ impl Scenario {
             deploy::allow_apps(&mut source.rules, &manifests);
         }
         let mut run = Run::new(self, Simulation::with_sources(start, vec![source]));
+        run.observer = observer;
         let files = manifests.into_iter().map(|(path, text)| (path, Some(text)));
         run.simulation.push("Add the manifests", files.collect());
         run.play(&self.events)
@@ -104,6 +106,9 @@ impl Scenario {
         run.play(&self.events)
     }
 }
+
+/// Gets each state in which Serin has nothing left to do for the moment.
+pub(crate) type StateObserver = Box<dyn FnMut(&Simulation, &AgentKey)>;
 
 /// The contents of files by their path in the repository.
 pub type FileTexts = BTreeMap<TreePath, Arc<[u8]>>;
@@ -134,6 +139,7 @@ struct Run {
     answers: Vec<AnswerEvent>,
     /// What has happened during all waits. Bounds the time that a scenario takes.
     number_of_events: usize,
+    observer: Option<StateObserver>,
 }
 
 impl Run {
@@ -166,6 +172,7 @@ impl Run {
             metrics,
             answers: Vec::new(),
             number_of_events: 0,
+            observer: None,
         }
     }
 
@@ -256,6 +263,9 @@ impl Run {
             self.number_of_events += 1;
             if self.is_serin_up {
                 self.simulation.settle();
+                if let Some(observer) = &mut self.observer {
+                    observer(&self.simulation, &self.agent);
+                }
             }
             self.timeline.update(&self.simulation);
             if !self.simulation.advance_to_next_event(end) {

@@ -208,6 +208,7 @@ fn a_fix_without_answers_keeps_the_agent_degraded_and_the_previous_release_retur
     answer(&test, "", "");
     test.release("1.0.0", "2.0.0", 90);
     test.assert_status(Degraded, "deploy the last release that answered");
+    test.assert_verdict("False: Failed(");
     answer(&test, "", "go away");
     test.release("2.0.0", "1.0.0", 90);
     test.assert_status(Degraded, SERVES);

@@ -1,6 +1,14 @@
 //! Agents that follow a Deployment of another tool. The tests play that tool.
 
+mod acceptance;
+mod admission;
 mod after;
+mod argo_cd;
+mod chart_label;
+mod commit_verdicts;
+mod recordings;
+mod timelines;
+mod tool_progress;
 mod broken_stable;
 mod costs;
 mod failure_modes;
@@ -220,10 +228,8 @@ fn a_new_tag_is_tested_without_traffic_and_promoted_without_a_write_to_the_objec
     let of_tool = [key(Kind::DEPLOYMENT, "agent"), key(Kind::SERVICE, "agent"), key(Kind::CONFIG_MAP, "prompt")];
     assert!(test.cluster.write_log().iter().all(|it| !it.manager.starts_with("serin") || !of_tool.contains(&it.key)));
     for own in test.cluster.all_objects().iter().filter(|it| !of_tool.contains(&it.key())) {
-        assert_eq!(
-            (own.label("app.kubernetes.io/instance"), own.annotation("meta.helm.sh/release-name")),
-            (None, None)
-        );
+        assert!([None, Some("bot-serin")].contains(&own.label("app.kubernetes.io/instance")));
+        assert_eq!(own.annotation("meta.helm.sh/release-name"), None);
     }
     assert_eq!(test.live(Kind::DEPLOYMENT, "agent-stable").unwrap().label("team"), Some("shop"));
     test.deploy();

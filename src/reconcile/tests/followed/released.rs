@@ -6,7 +6,7 @@ use super::floating_tags::{push_image, with_latest};
 use super::*;
 use crate::reconcile::follow::live::release_id;
 use crate::report::commit_result::ChangeResult;
-use crate::report::release_result::ReleaseWait;
+use crate::report::release_result::{AwaitedRelease, ReleaseWait};
 use crate::rollout::input::deployed::ReleaseId;
 
 impl AgentTest {
@@ -14,8 +14,22 @@ impl AgentTest {
         release_id(&*self.cluster, &key(Kind::DEPLOYMENT, "agent")).now_or_never().unwrap().unwrap()
     }
 
-    fn begin_wait(&self) -> ReleaseWait {
-        ReleaseWait::new(self.live_release().unwrap())
+    /// What `serin wait --in-cluster --commit` says now.
+    pub(super) fn result_of(&self, commit: &CommitSha) -> String {
+        self.poll(&mut ReleaseWait::new(AwaitedRelease::Commit(commit.to_string())))
+    }
+
+    #[track_caller]
+    pub(super) fn assert_result(&self, commit: &CommitSha, words: &str) {
+        assert!(self.result_of(commit).contains(words), "{}", self.result_of(commit));
+    }
+
+    pub(super) fn poll(&self, wait: &mut ReleaseWait) -> String {
+        format!("{:?}", wait.result(self.live_release().as_ref(), self.live_agent().as_deref()))
+    }
+
+    pub(super) fn begin_wait(&self) -> ReleaseWait {
+        ReleaseWait::new(AwaitedRelease::Live(self.live_release().unwrap()))
     }
 
     /// The first result, or where the release stands after ten minutes.

@@ -2,11 +2,11 @@
 
 use super::*;
 
-const KUSTOMIZATION: &str = "kustomize.toolkit.fluxcd.io/v1 Kustomization";
-const RELEASE: &str = "helm.toolkit.fluxcd.io/v2 HelmRelease";
-const APPLICATION: &str = "argoproj.io/v1alpha1 Application";
+pub(super) const KUSTOMIZATION: &str = "kustomize.toolkit.fluxcd.io/v1 Kustomization";
+pub(super) const RELEASE: &str = "helm.toolkit.fluxcd.io/v2 HelmRelease";
+pub(super) const APPLICATION: &str = "argoproj.io/v1alpha1 Application";
 
-fn applied_by(kind: &str) -> Value {
+pub(super) fn applied_by(kind: &str) -> Value {
     let group = kind.split('/').next().unwrap();
     match kind {
         APPLICATION => {
@@ -16,12 +16,12 @@ fn applied_by(kind: &str) -> Value {
     }
 }
 
-fn of_flux(revision: &str) -> Value {
+pub(super) fn of_flux(revision: &str) -> Value {
     let ready = json!([{"type": "Ready", "status": "True"}]);
     json!({"observedGeneration": 1, "conditions": ready, "lastAttemptedRevision": revision, "lastAppliedRevision": revision})
 }
 
-fn of_argo(revisions: &[&str]) -> Value {
+pub(super) fn of_argo(revisions: &[&str]) -> Value {
     json!({"sync": {"status": "Synced", "revisions": revisions}, "operationState": {"syncResult": {"revisions": revisions}}})
 }
 
@@ -29,7 +29,7 @@ fn artifact(commit: &str) -> String {
     format!("latest@sha256:{commit}{}", "0".repeat(24))
 }
 
-fn deployed_by(kind: &str) -> AgentTest {
+pub(super) fn deployed_by(kind: &str) -> AgentTest {
     let mut test = installed();
     test.patch(Kind::DEPLOYMENT, &json!({"metadata": applied_by(kind)}));
     joined(test, "replicas: 2", STEPS)
@@ -37,7 +37,7 @@ fn deployed_by(kind: &str) -> AgentTest {
 
 impl AgentTest {
     /// Merges `fields` into the tool's object of this kind.
-    fn tool_reports(&self, kind: &str, fields: &Value) {
+    pub(super) fn tool_reports(&self, kind: &str, fields: &Value) {
         let (version, kind) = kind.split_once(' ').unwrap();
         let key = key(Kind::from_api_version(version, kind), "bot");
         if self.cluster.live(&key).is_none() {

@@ -7,7 +7,7 @@ fn set_checksum(test: &mut AgentTest, name: &str) {
     test.patch(Kind::DEPLOYMENT, &json!({"spec": {"template": {"metadata": {"annotations": {name: "0a1b"}}}}}));
 }
 
-fn view(test: &AgentTest) -> AgentView {
+pub(super) fn view(test: &AgentTest) -> AgentView {
     AgentView::of_cluster(&test.live_agent().unwrap(), &test.cluster.all_objects(), test.clock.now())
 }
 

@@ -236,6 +236,15 @@ impl<'a> Pod<'a> {
         format!("container {} has failed its readiness probe", name.unwrap_or_default())
     }
 
+    /// Why the kubelet does not report a pod as ready yet, if a container already runs.
+    pub(crate) fn awaited_probe(&self) -> Option<String> {
+        self.object.condition("ContainersReady").filter(|ready| ready["reason"] == "ContainersNotReady")?;
+        let container = unready_containers(self.object).find(|container| container["state"].get("running").is_some());
+        let probe = if container?["started"] == false { "startup" } else { "readiness" };
+        let name = container?["name"].as_str()?;
+        Some(format!("container {name} runs, but has not passed its {probe} probe; `kubectl describe pod` shows why"))
+    }
+
     /// The image that the kubelet cannot pull, and why.
     pub(crate) fn failed_pull(&self) -> Option<(&'a str, &'a str)> {
         // The kubelet alternates between these reasons.
@@ -302,6 +311,11 @@ fn condition<'a>(pod: &'a Object, kind: &str) -> Option<&'a Value> {
     let found = pod.condition(kind)?;
     let of_containers = pod.condition("ContainersReady").filter(|_| kind == "Ready" && has_traffic_gate(pod.spec()));
     of_containers.filter(|it| it["status"] != "True" || found["reason"] == "ReadinessGatesNotReady").or(Some(found))
+}
+
+/// Whether a pod runs, or is being deleted. Its object outlasts its containers by a moment.
+pub(crate) fn needs_controller(pod: &Object, now: Timestamp) -> bool {
+    end_of_termination(pod).map_or(!has_ended(pod), |end| now < end)
 }
 
 /// Whether a pod should be ready, and is not.

@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::{Pod, PodState};
+use super::{Pod, PodState, needs_controller};
 use crate::api::names::TRACK_LABEL;
 use crate::object::Object;
 
@@ -74,4 +74,36 @@ fn a_pod_that_was_initialized_again_is_down_if_an_earlier_step_had_it() {
     let object = pod(false, 1, json!({}));
     let state = |all_ready_at| Pod::read(&object, at(500)).unwrap().knowing(Some(at(all_ready_at))).state;
     assert_eq!((state(-1), state(0)), (PodState::Starting, PodState::Down));
+}
+
+#[test]
+fn a_deleted_pod_needs_its_controller_until_its_object_is_gone() {
+    let pod = |phase: &str, deleted_at: Option<&str>| {
+        let metadata = json!({"name": "a", "deletionTimestamp": deleted_at, "deletionGracePeriodSeconds": 30});
+        Object::from_value(json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "status": {"phase": phase}}))
+    };
+    let now = "2027-01-01T00:01:00Z".parse().unwrap();
+    for (phase, deleted_at, is_needed) in [
+        ("Running", None, true),
+        ("Failed", None, false),
+        ("Succeeded", Some("2027-01-01T00:01:20Z"), true),
+        ("Running", Some("2027-01-01T00:00:00Z"), false),
+    ] {
+        assert_eq!(needs_controller(&pod(phase, deleted_at).unwrap(), now), is_needed, "{phase} {deleted_at:?}");
+    }
+}
+
+#[test]
+fn a_running_container_that_is_not_ready_waits_for_a_probe() {
+    for (container, probe) in [
+        (json!({"started": true, "state": {"running": {}}}), Some("readiness")),
+        (json!({"started": false, "state": {"running": {}}}), Some("startup")),
+        (json!({"started": false, "state": {"waiting": {}}}), None),
+    ] {
+        let mut object = pod(false, 1, container);
+        let unready = json!({"type": "ContainersReady", "status": "False", "reason": "ContainersNotReady"});
+        object.set(&["status", "conditions"], json!([unready]));
+        let words = Pod::read(&object, at(500)).unwrap().awaited_probe();
+        assert_eq!(words.as_deref().map(|words| words.split(' ').nth(8).unwrap()), probe, "{words:?}");
+    }
 }

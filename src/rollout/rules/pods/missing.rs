@@ -167,7 +167,9 @@ fn of_pod(pod: &Pod<'_>, pods: &str) -> Option<MissingPods> {
         None if pod.state == PodState::Down => {
             failing(&format!("are no longer ready: {}", with_restarts(&pod.failed_probe(), pod.restarts)), "")
         }
-        None => missing(Reason::PodsNotReady, "are not ready", message("Ready")),
+        None => {
+            missing(Reason::PodsNotReady, "are not ready", pod.awaited_probe().as_deref().unwrap_or(message("Ready")))
+        }
     })
 }
 

@@ -21,7 +21,7 @@ use jiff::Timestamp;
 use crate::api::duration::after;
 use crate::api::workload::floating_tags;
 use crate::rollout::input::context::AgentContext;
-use crate::rollout::input::deployment::{Deployment, own_deployments};
+use crate::rollout::input::deployment::{Deployment, own_canary, own_deployments};
 use crate::rollout::input::pod::Pod;
 use crate::rollout::input::world::World;
 use crate::rollout::state::pods::PodRecord;
@@ -50,10 +50,10 @@ pub(crate) fn next_change(agent: &AgentContext<'_>, record: &PodRecord) -> Optio
 /// Whether the engine needs [`World::pods`]. It does not for an agent at rest with all its pods,
 /// unless they have floating tags.
 pub(crate) fn are_needed(world: &World) -> bool {
-    let [stable, candidate] = own_deployments(&world.agent, &world.live);
+    let [stable, _] = own_deployments(&world.agent, &world.live);
     let recorded = world.agent_rollout();
     let deployed = world.other_tool.as_ref().and_then(|objects| objects.deployment.as_ref());
-    candidate.is_some()
+    own_canary(&world.agent, &world.live).is_some()
         || deployed.is_some_and(|deployment| !floating_tags(&deployment.spec()["template"]).is_empty())
         || stable.as_ref().is_some_and(Deployment::lacks_pods)
         || missing::were_failing(&world.agent)

@@ -20,12 +20,12 @@ use crate::object::Object;
 use crate::rollout::facts::Fact;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::measurement::AnalysisRun;
-use crate::rollout::rules::judging;
 use crate::rollout::rules::measuring::{
     FoundTemplate, MIN_INTERVAL, Measuring, NextMeasurement, RETRY, Reading, find_template, new_record,
 };
 use crate::rollout::rules::steps::{CandidateFailure, StepOutcome, pause};
 use crate::rollout::rules::waiting::{Wait, WaitReason};
+use crate::rollout::rules::{explaining, judging};
 use crate::rollout::state::active::{ActiveRollout, AnalysisProgress, StepProgress};
 use crate::rollout::state::failure::FailureEvidence;
 use crate::rollout::state::measurements::{MetricRecord, TemplateVersion};
@@ -221,7 +221,8 @@ impl Pass<'_> {
             let is_in_git = self.agent.is_in_git();
             let waiting = WaitReason::AnalysisFailed { message: message.clone(), is_stopped: false, is_in_git };
             let reason = RollbackReason::AnalysisFailed;
-            let evidence = self.analysis.records(metric).map_or(FailureEvidence::NONE, MetricRecords::failure_evidence);
+            let explain = |records| explaining::evidence(self.template.name(), metric, records);
+            let evidence = self.analysis.records(metric).map_or(FailureEvidence::NONE, explain);
             return StepOutcome::Failed(CandidateFailure { reason, detail: message, evidence, waiting });
         }
         let start = after(self.agent.now, metric.interval.max(MIN_INTERVAL));

@@ -17,7 +17,7 @@ use crate::rollout::rules::steps::{CandidateFailure, StepOutcome};
 use crate::rollout::rules::waiting::{OtherFault, Wait, WaitReason};
 use crate::rollout::state::active::{ActiveRollout, PodProgress};
 use crate::rollout::state::cases::StableResult;
-use crate::rollout::state::failure::FailureEvidence;
+use crate::rollout::state::failure::{Explanation, FailureEvidence};
 use crate::rollout::state::pods::PodRecord;
 use crate::text::counted;
 use crate::workload::AgentSide;
@@ -162,16 +162,22 @@ fn overdue(
         "expected {expected} of the candidate, got {available}, without progress for {}",
         render_duration(deadline)
     );
+    let mut evidence = evidence(record);
     let detail =
         match (agent.world.server.refused_applies.get(&key), pods::missing::of_version(agent, AgentSide::Candidate)) {
             (Some(refusal), _) => format!("the API server rejects the Deployment of the candidate: {}", refusal.why),
-            (None, Some(missing)) => format!("{overdue}; {}", missing.message(None)),
+            (None, Some(missing)) => {
+                let why = missing.message(None);
+                let cause = format!("{why} (no progress for {})", render_duration(deadline));
+                evidence.explanation = Some(Box::new(Explanation { cause, ..Explanation::default() }));
+                format!("{overdue}; {why}")
+            }
             (None, None) => format!("{overdue}."),
         };
     CandidateFailure {
         reason: RollbackReason::PodUnhealthy,
         detail,
-        evidence: evidence(record),
+        evidence,
         waiting: WaitReason::CandidatePodsOverdue { needed, deadline, is_in_git: agent.is_in_git() },
     }
 }
