@@ -65,6 +65,10 @@ pub(crate) struct Notification {
     pub(crate) commit: Option<CommitSha>,
     /// Why, or what to do. Can be empty.
     pub(crate) detail: String,
+    /// What people call the candidate.
+    pub(crate) name: Option<String>,
+    /// For people, in the place of `detail`: the cause of a rejection, and how to overrule it.
+    pub(crate) explanation: Vec<String>,
     /// The rollout or the agent on the web page.
     pub(crate) url: Option<String>,
     pub(crate) at: Timestamp,

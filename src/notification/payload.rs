@@ -14,7 +14,7 @@ const OPEN: &str = "Open in Serin";
 impl Notification {
     /// What has happened, in one line.
     pub(crate) fn headline(&self) -> String {
-        let candidate = self.candidate.as_deref().unwrap_or("the candidate");
+        let candidate = self.name.as_deref().or(self.candidate.as_deref()).unwrap_or("the candidate");
         let what = match self.event {
             NotificationEvent::Started => format!("started the rollout of {candidate}"),
             NotificationEvent::Waiting => format!("{candidate} waits for a person"),
@@ -27,8 +27,11 @@ impl Notification {
 
     /// The body for a recipient, and its content type.
     pub(super) fn payload(&self, kind: RecipientKind) -> (Value, &'static str) {
-        let commit = self.commit.as_ref().map(|commit| format!("commit {}", commit.short()));
-        let lines = [self.headline(), self.detail.clone()].into_iter().chain(commit).filter(|line| !line.is_empty());
+        let headline = self.headline();
+        let commit = self.commit.as_ref().filter(|commit| !headline.contains(commit.short()));
+        let commit = commit.map(|commit| format!("commit {}", commit.short()));
+        let details = if self.explanation.is_empty() { vec![self.detail.clone()] } else { self.explanation.clone() };
+        let lines = [headline].into_iter().chain(details).chain(commit).filter(|line| !line.is_empty());
         let lines: Vec<String> = lines.map(|line| shorten(&one_line(&line), MAX_CHARS)).collect();
         match kind {
             RecipientKind::Slack => (slack(&lines, self.url.as_deref()), "application/json"),
@@ -38,7 +41,7 @@ impl Notification {
     }
 
     fn cloud_event(&self) -> Value {
-        let Self { id, event, cluster, agent, rollout, candidate, commit, detail, url, at } = self;
+        let Self { id, event, cluster, agent, rollout, candidate, commit, detail, url, at, .. } = self;
         let mut event = json!({
             "specversion": "1.0",
             "id": id,
@@ -94,6 +97,8 @@ mod tests {
             candidate: Some("<!channel> @here https://evil.example".to_owned()),
             commit: None,
             detail: format!("[a](https://evil.example) {}", "&".repeat(5000)),
+            name: None,
+            explanation: Vec::new(),
             url: None,
             at: jiff::Timestamp::UNIX_EPOCH,
         }

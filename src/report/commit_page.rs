@@ -2,6 +2,7 @@
 //! request.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 use crate::api::Step;
 use crate::git_host::status::{CommitState, CommitStatus};
@@ -9,7 +10,11 @@ use crate::ids::{AgentKey, ClusterName, RolloutId};
 use crate::report::RolloutOutcome;
 use crate::report::history::RolloutHistory;
 use crate::rollout::state::RolloutResult;
+use crate::rollout::state::candidates::CandidateVersion;
+use crate::rollout::state::cases::{FailedCase, QuotedAnswers};
+use crate::rollout::state::excerpt::MAX_QUOTED;
 use crate::rollout::state::pairwise::PairwiseResult;
+use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::status::report::RolloutReport;
 use crate::rollout::{Awaited, PhaseName};
 use crate::text::{code_cell, one_line, shorten};
@@ -21,6 +26,7 @@ const MAX_DESCRIPTION: usize = 140;
 const MAX_ROWS: usize = 50;
 const MAX_CELL: usize = 400;
 const MAX_COMPARISONS: usize = 3;
+const MAX_CASES: usize = 3;
 
 /// Where one rollout stands.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,6 +38,10 @@ pub(crate) struct RolloutLine {
     text: String,
     /// The result of `pairwise`, with the worst cases.
     pub(crate) comparison: Option<PairwiseResult>,
+    /// The first cases that have failed it.
+    failed: Vec<FailedCase>,
+    /// How to overrule its verdict.
+    hint: Option<String>,
 }
 
 impl RolloutLine {
@@ -49,32 +59,44 @@ impl RolloutLine {
         Some(Self {
             agent: agent.clone(),
             rollout: rollout.id.clone(),
-            candidate: rollout.candidate.title.clone(),
+            candidate: rollout.candidate.name(),
             state: CommitState::Pending,
             text,
             comparison: None,
+            failed: Vec::new(),
+            hint: None,
         })
     }
 
-    pub(crate) fn of_result(
-        agent: &AgentKey,
-        RolloutResult { rollout, candidate, rolled_back, detail, .. }: &RolloutResult,
-    ) -> Self {
+    pub(crate) fn of_result(agent: &AgentKey, result: &RolloutResult, state: &RolloutState) -> Self {
+        let RolloutResult { rollout, candidate, rolled_back, detail, .. } = result;
         let outcome = if rolled_back.is_some() { RolloutOutcome::RolledBack } else { RolloutOutcome::Promoted };
         let reason = rolled_back.map(|reason| reason.to_string());
-        Self::of_outcome(agent, rollout, candidate, Some(outcome), reason.as_deref(), Some(detail))
+        let name = state.candidate_of(rollout).map_or_else(|| candidate.clone(), CandidateVersion::name);
+        let rejected = state.rejection_by(rollout);
+        let cause = rejected.map_or(detail.as_str(), |rejected| rejected.cause());
+        let line = Self::of_outcome(agent, rollout, &name, Some(outcome), reason.as_deref(), Some(cause));
+        Self { hint: rejected.and_then(|rejected| rejected.accept_hint(agent)), ..line }
     }
 
-    pub(crate) fn of_history(
-        RolloutHistory { agent, rollout, candidate, outcome, reason, detail, .. }: &RolloutHistory,
-    ) -> Self {
-        Self::of_outcome(agent, rollout, candidate, *outcome, reason.as_deref(), detail.as_deref())
+    pub(crate) fn of_history(history: &RolloutHistory) -> Self {
+        let RolloutHistory { agent, rollout, outcome, reason, .. } = history;
+        Self::of_outcome(agent, rollout, history.name(), *outcome, reason.as_deref(), Some(history.cause()))
     }
 
-    /// The same line with the worst comparison in `history`, if that is of the same rollout.
+    /// The same line with the worst cases in `history`, if that is of the same rollout.
     pub(crate) fn with_comparison(self, history: Option<&RolloutHistory>) -> Self {
-        let all = history.filter(|it| it.rollout == self.rollout).into_iter().flat_map(RolloutHistory::comparisons);
-        Self { comparison: all.max_by_key(|it| (it.is_worse(), it.tally.losses)), ..self }
+        let Some(history) = history.filter(|it| it.rollout == self.rollout) else { return self };
+        let comparison = history.comparisons().max_by_key(|it| (it.is_worse(), it.tally.losses));
+        if self.state != CommitState::Failure || comparison.as_ref().is_some_and(PairwiseResult::is_worse) {
+            return Self { comparison, ..self };
+        }
+        // The last metric has ended the rollout. A required case is in two records.
+        let records = history.metrics.iter().rev();
+        let mut names = BTreeSet::new();
+        let failed = records.flat_map(|metric| metric.record.failed_cases());
+        let failed = failed.filter(|case| names.insert(&case.case)).take(MAX_CASES).cloned().collect();
+        Self { comparison, failed, ..self }
     }
 
     /// The same rollout, which has ended without a promotion or a rollback.
@@ -108,6 +130,8 @@ impl RolloutLine {
             state,
             text,
             comparison: None,
+            failed: Vec::new(),
+            hint: None,
         }
     }
 }
@@ -138,26 +162,42 @@ pub(crate) fn comment_mark(cluster: &ClusterName) -> String {
 /// The comment on a pull request with these rollouts.
 pub(crate) fn comment(cluster: &ClusterName, mut lines: Vec<RolloutLine>) -> String {
     lines.sort_by_key(|line| Reverse(line.state));
-    let row =
-        |RolloutLine { agent, candidate, text, .. }: &RolloutLine| table_row([&agent.to_string(), candidate, text]);
+    let row = |RolloutLine { agent, candidate, text, .. }: &RolloutLine| {
+        table_row([&agent.to_string(), candidate, text], MAX_CELL)
+    };
     let rows: String = lines.iter().take(MAX_ROWS).map(row).collect();
     let more = lines.len().checked_sub(MAX_ROWS).filter(|more| *more > 0).map(|more| format!("\nAnd {more} more.\n"));
-    let comparisons = lines.into_iter().filter_map(|line| Some(comparison(&line.agent, line.comparison?)));
-    let (mark, more) =
-        (comment_mark(cluster), String::from_iter(more.into_iter().chain(comparisons.take(MAX_COMPARISONS))));
+    let details = lines.into_iter().map(details).filter(|details| !details.is_empty());
+    let more = String::from_iter(more.into_iter().chain(details.take(MAX_COMPARISONS)));
+    let mark = comment_mark(cluster);
     format!("{mark}Rollouts in the cluster `{cluster}`:\n\n| Agent | Version | Status |\n|---|---|---|\n{rows}{more}")
+}
+
+/// The cases of a rollout, and what to do about them.
+fn details(line: RolloutLine) -> String {
+    let row = |case: &FailedCase| {
+        let QuotedAnswers { message, candidate, stable, judge } = case.answers.as_ref()?;
+        let [stable, candidate] = [stable, candidate].map(|answer| answer.as_deref().unwrap_or("(no answer)"));
+        Some(table_row([message, stable, candidate, judge.as_ref().unwrap_or(&case.assertion)], MAX_QUOTED))
+    };
+    let rows = String::from_iter(line.failed.iter().filter_map(row));
+    let agent = code_cell(&line.agent.to_string());
+    let header = format!("\n| Failed case of {agent} | Stable | Candidate | Reason |\n|---|---|---|---|\n");
+    let failed = if rows.is_empty() { rows } else { header + &rows };
+    let compared = line.comparison.map(|result| comparison(&line.agent, result)).unwrap_or_default();
+    failed + &compared + &line.hint.map(|hint| format!("\nNext: {hint}.\n")).unwrap_or_default()
 }
 
 fn comparison(agent: &AgentKey, result: PairwiseResult) -> String {
     let summary = format!("\nAgainst stable, {} {result}.\n", code_cell(&agent.to_string()));
     let rows = String::from_iter(
-        result.into_worst().map(|case| table_row(case.texts().unwrap_or([&case.name, "-", "-", "-"]))),
+        result.into_worst().map(|case| table_row(case.texts().unwrap_or([&case.name, "-", "-", "-"]), MAX_QUOTED)),
     );
     let header =
         if rows.is_empty() { "" } else { "\n| Lost case | Stable | Candidate | Reason |\n|---|---|---|---|\n" };
     summary + header + &rows
 }
 
-fn table_row<const N: usize>(cells: [&str; N]) -> String {
-    format!("| {} |\n", cells.map(|cell| code_cell(&shorten(cell, MAX_CELL))).join(" | "))
+fn table_row<const N: usize>(cells: [&str; N], width: usize) -> String {
+    format!("| {} |\n", cells.map(|cell| code_cell(&shorten(cell, width))).join(" | "))
 }

@@ -6,9 +6,8 @@ use super::old_messages::revert_state;
 use super::status::AgentCondition;
 use crate::api::Version;
 use crate::api::conditions::{ConditionType, Reason};
-use crate::api::names::{
-    AFTER_TESTS_ANNOTATION, PROMOTE_ANNOTATION, RESUME_ANNOTATION, RETRY_ANNOTATION, REVISION_ANNOTATION,
-};
+use crate::api::deploy_tool::ProblemState;
+use crate::api::names::{AFTER_TESTS_ANNOTATION, PROMOTE_ANNOTATION, RESUME_ANNOTATION, RETRY_ANNOTATION};
 use crate::api::version::content::{ContentItem, VersionContent};
 use crate::api::version::{FIELDS, OnEdit, VersionField};
 use crate::ids::{CommitSha, RolloutId};
@@ -18,6 +17,9 @@ use crate::report::history::RolloutHistory;
 use crate::report::status::AgentStatus;
 use crate::report::{AgentHealth, RolloutOutcome};
 use crate::rollout::PhaseName;
+use crate::rollout::state::candidates::rollback_summary;
+use crate::rollout::state::delivery::ChangeState;
+use crate::rollout::state::followed::DeployRecord;
 use crate::rollout::status::BEING_DELETED;
 use crate::rollout::status::details::RevertState;
 
@@ -83,8 +85,27 @@ impl LaterState<'_> {
         stable.is_some_and(|stable| promoted.rollout.is_of_other_than(&stable.digest(&status.agent.namespace)))
     }
 
+    /// Whether the `failure` of a `commit` to `revertPaths`, or its advice, no longer holds.
+    pub(crate) fn outdates(&self, failure: &ChangeResult, commit: &CommitSha) -> bool {
+        if self.repeated_rollouts() > 0 {
+            return true;
+        }
+        let Some(AgentStatus { agent, state: Some(state), .. }) = &self.status else { return false };
+        let log = state.followed.as_ref().map(|record| record.change_log()).unwrap_or_default();
+        match log.iter().find(|change| change.commit == *commit).map(|change| &change.state) {
+            Some(ChangeState::Deployed | ChangeState::Released) => matches!(failure, ChangeResult::NotApplied(_)),
+            // Nothing is left to revert.
+            Some(ChangeState::RolledBack { version }) => {
+                let first = self.rollouts.first().map(|(history, _)| &history.rollout);
+                let is_own = state.rejection(version).is_some_and(|rejected| Some(&rejected.rollout) == first);
+                is_own && state.is_stable_deployed(&agent.namespace)
+            }
+            _ => false,
+        }
+    }
+
     /// How many of the first rollouts were rolled back, and then started again for the same commit.
-    pub(crate) fn repeated_rollouts(&self) -> usize {
+    fn repeated_rollouts(&self) -> usize {
         let histories = self.rollouts.iter().map(|(history, _)| history);
         let pairs = histories.clone().zip(histories.skip(1));
         pairs
@@ -167,10 +188,17 @@ impl CommittedChange {
             let is_own = status.rollout.as_ref().is_some_and(|rollout| is_meant(&rollout.id));
             let has_failed = is_own && status.keeps_failed_candidate() && changed(PROMOTE_ANNOTATION).is_none();
             let result = if has_failed { ChangeResult::Kept } else { ChangeResult::Pending };
-            return Some(result(status.message.clone()));
+            let message = status.without_rejection(&status.message);
+            return Some(result(if message.is_empty() {
+                "waiting for the retry to start".to_owned()
+            } else {
+                message
+            }));
         }
         let last = last?;
-        Some(verdict(&last.candidate, last.outcome, &last.reason, None).unwrap_or(ChangeResult::Replaced))
+        let name = status.name_of(&last.rollout, &last.candidate);
+        let cause = status.last_rejection().map_or("", |rejected| rejected.cause());
+        Some(verdict(&name, last.outcome, &last.reason, cause).unwrap_or(ChangeResult::Replaced))
     }
 
     /// What the commit has changed in the agent's target version, which is the version
@@ -225,8 +253,18 @@ pub(crate) fn result_of_deployment(
     delivery: CommitDelivery,
 ) -> Option<ChangeResult> {
     let (status, manifest) = later.status.as_ref().zip(later.manifest.as_ref())?;
-    let record = status.state.as_ref()?.followed.as_ref()?;
+    let state = status.state.as_ref()?;
+    let record = state.followed.as_ref()?;
     let message = status.message.clone();
+    let problem = record.problem_of(commit);
+    // A rejection also fails the tool's hook, and says more.
+    let is_rejected =
+        |history: &RolloutHistory| state.rejected.iter().any(|rejected| rejected.rollout == history.rollout);
+    if let Some(problem) = problem.filter(|problem| problem.state == ProblemState::Failed)
+        && !later.rollouts.iter().any(|(history, _)| is_rejected(history))
+    {
+        return Some(ChangeResult::not_applied(&problem.to_string()));
+    }
     let has_own_rollout = later.rollouts.iter().any(|(history, _)| history.config_commit.as_ref() == Some(commit));
     if record.changes.overtaken.contains(commit) && !has_own_rollout && record.deployed_revert() != Some(commit) {
         let why = "waiting for your tool to report a chart or an artifact that has the commit";
@@ -241,10 +279,15 @@ pub(crate) fn result_of_deployment(
     }
     let has = |reason: Reason| status.conditions.iter().any(|condition| condition.reason == reason.to_string());
     let is_stuck = has(Reason::DecisionBlocked) || has(Reason::CandidateNotStarted);
-    let why = record.changes.unconfirmed.as_ref().map(|why| format!(": {why}"));
     let is_deployed = delivery != CommitDelivery::Unconfirmed;
     Some(match is_deployed {
-        _ if is_stuck && (is_deployed || status.suspects(commit)) => ChangeResult::Failed(message),
+        _ if is_stuck && (is_deployed || status.suspects(commit)) => {
+            let rejected = status.last_rejection().filter(|_| has(Reason::DecisionBlocked));
+            ChangeResult::Failed(match rejected {
+                Some(rejected) => format!("{}; {}", rejected.summary(), status.without_rejection(&message)),
+                None => message,
+            })
+        }
         true if has(Reason::NotPromoted) => ChangeResult::Pending(message),
         true => match result_of_agent(manifest, status, &ChangedParts::default()) {
             ChangeResult::Live(text) if delivery == CommitDelivery::Untested => {
@@ -255,17 +298,7 @@ pub(crate) fn result_of_deployment(
         false if status.health() == AgentHealth::Invalid || status.suspension().is_some() => {
             ChangeResult::Pending(message)
         }
-        false
-            if record.is_reverted()
-                || record.changes.applied.is_some()
-                || record.revision().is_some()
-                || why.is_some() =>
-        {
-            ChangeResult::Pending(format!("waiting for your tool to deploy the commit{}", why.unwrap_or_default()))
-        }
-        false => ChangeResult::Pending(format!(
-            "waiting for the commit to change the pods, or for the annotation {REVISION_ANNOTATION} on the Deployment"
-        )),
+        false => ChangeResult::Pending(problem.map_or_else(|| record.awaited_evidence(), ToString::to_string)),
     })
 }
 
@@ -274,7 +307,7 @@ fn history_result(history: &RolloutHistory, status: &AgentStatus) -> Option<Chan
     // A crash can lose the end of a history.
     let last = status.last_outcome.as_ref().filter(|last| last.rollout == history.rollout);
     let end = history.outcome.map(|outcome| (outcome, &history.reason));
-    let candidate = &history.candidate;
+    let candidate = history.name();
     let end = end.or(last.map(|last| (last.outcome, &last.reason)));
     // A history gets its rollback a moment before the status says whether a revert follows.
     let is_ahead = history.outcome == Some(RolloutOutcome::RolledBack) && status.phase != PhaseName::RollingBack;
@@ -286,7 +319,13 @@ fn history_result(history: &RolloutHistory, status: &AgentStatus) -> Option<Chan
             ChangeResult::Pending(text)
         });
     }
-    end.and_then(|(outcome, reason)| verdict(candidate, outcome, reason, history.detail.as_ref()))
+    let (outcome, reason) = end?;
+    let rejected = status.last_rejection().filter(|rejected| rejected.rollout == history.rollout);
+    let hint = rejected.and_then(|rejected| rejected.accept_hint(&status.agent));
+    Some(match (verdict(candidate, outcome, reason, history.cause())?, hint) {
+        (ChangeResult::Failed(why), Some(hint)) => ChangeResult::Failed(format!("{why}; {hint}")),
+        (result, _) => result,
+    })
 }
 
 /// Waits for the revert of a failed edit, or says that git still has the edit.
@@ -294,9 +333,7 @@ fn with_state_of_revert(result: ChangeResult, status: &AgentStatus) -> ChangeRes
     let has_edit = status.conditions.iter().any(|condition| condition.reason == Reason::NotPromoted.to_string());
     let revert = if has_edit { revert_state(&status.details, &status.message) } else { RevertState::NotNeeded };
     match (result, revert) {
-        (ChangeResult::Failed(why), RevertState::InProgress { message }) => {
-            ChangeResult::Pending(format!("{why}; {message}"))
-        }
+        (ChangeResult::Failed(_), RevertState::InProgress { message }) => ChangeResult::Pending(message),
         (ChangeResult::Failed(why), RevertState::Blocked { message, .. }) => {
             ChangeResult::Failed(format!("{why}; {message}"))
         }
@@ -305,17 +342,11 @@ fn with_state_of_revert(result: ChangeResult, status: &AgentStatus) -> ChangeRes
 }
 
 /// What the end of a rollout says about its version. `None`: it was replaced.
-fn verdict(
-    candidate: &str,
-    outcome: RolloutOutcome,
-    reason: &Option<String>,
-    detail: Option<&String>,
-) -> Option<ChangeResult> {
+fn verdict(candidate: &str, outcome: RolloutOutcome, reason: &Option<String>, cause: &str) -> Option<ChangeResult> {
     if outcome == RolloutOutcome::Promoted {
         return Some(ChangeResult::Live(format!("promoted {candidate}")));
     }
-    let why: Vec<&str> = reason.iter().chain(detail).map(String::as_str).collect();
-    let failed = ChangeResult::Failed(format!("rolled back {candidate}: {}", why.join(": ")));
+    let failed = ChangeResult::Failed(rollback_summary(candidate, reason.as_deref().unwrap_or_default(), cause));
     (!outcome.is_replacement(reason.as_deref())).then_some(failed)
 }
 
@@ -335,7 +366,8 @@ fn result_of_agent(manifest: &Object, status: &AgentStatus, parts: &ChangedParts
         return if never_starts { ChangeResult::Failed(message) } else { ChangeResult::Pending(message) };
     }
     // These are about another version, or can end by themselves.
-    let is_elsewhere = [Reason::CandidateNotStarted, Reason::DecisionBlocked].into_iter().any(has);
+    let is_elsewhere =
+        [Reason::CandidateNotStarted, Reason::DecisionBlocked, Reason::DeployFailed].into_iter().any(has);
     // While an app joins, its Deployment still has pods.
     let of_join = [Reason::OriginalHasPods, Reason::OtherAutoscaler];
     let is_expected = |it: &AgentCondition| {
@@ -355,7 +387,8 @@ fn result_of_agent(manifest: &Object, status: &AgentStatus, parts: &ChangedParts
         (PhaseName::Idle, AgentHealth::Degraded) if !is_elsewhere && !is_joining => ChangeResult::Failed(message),
         (PhaseName::Promoting | PhaseName::RollingBack, _) => ChangeResult::Pending(message),
         (PhaseName::Idle, health) if is_reconciling || health == AgentHealth::Progressing => {
-            ChangeResult::Pending("waiting for its pods".to_owned())
+            let awaits_revert = status.deploy_record().is_some_and(DeployRecord::is_reverted);
+            ChangeResult::Pending(if awaits_revert { message } else { "waiting for its pods".to_owned() })
         }
         _ if is_joining => ChangeResult::Live(format!("live, but {message}")),
         _ if is_elsewhere => ChangeResult::Live(format!("live, but another commit is not: {message}")),
@@ -413,7 +446,7 @@ mod tests {
         let failed = || ChangeResult::Failed("bad".to_owned());
         assert_eq!(with_state_of_revert(failed(), &status("{state: NotNeeded}")), failed());
         let in_progress = status("{state: InProgress, message: soon}");
-        assert_eq!(with_state_of_revert(failed(), &in_progress), ChangeResult::Pending("bad; soon".to_owned()));
+        assert_eq!(with_state_of_revert(failed(), &in_progress), ChangeResult::Pending("soon".to_owned()));
         let blocked = status("{state: Blocked, message: stuck, commits: [bbb]}");
         assert_eq!(["aaa", "bbb"].map(|commit| blocked.suspects(&CommitSha::new(commit))), [false, true]);
     }
@@ -427,7 +460,7 @@ mod tests {
             with_state_of_revert(ChangeResult::Failed("bad".to_owned()), &serde_saphyr::from_str(&status).unwrap())
         };
         let (reverting, blocked) = (format!("git still has v2; {REVERTING}"), "the rollback is not in git: why");
-        assert_eq!(result(&reverting), ChangeResult::Pending(format!("bad; {reverting}")));
+        assert_eq!(result(&reverting), ChangeResult::Pending(reverting));
         assert_eq!(result(blocked), ChangeResult::Failed(format!("bad; {blocked}")));
         assert_eq!(result("step 1"), ChangeResult::Failed("bad".to_owned()));
     }
@@ -487,6 +520,6 @@ mod tests {
             ))
         };
         assert_eq!(ended("promoted"), ChangeResult::Live("promoted v2".to_owned()));
-        assert_eq!(ended("rolled-back, reason: why"), ChangeResult::Failed("rolled back v2: why".to_owned()));
+        assert_eq!(ended("rolled-back, reason: why"), ChangeResult::Failed("rolled back v2 (why)".to_owned()));
     }
 }

@@ -8,6 +8,7 @@ use serde::de::DeserializeOwned;
 use crate::api::conditions::{ConditionType, Reason};
 use crate::report::AgentCondition;
 use crate::report::status::AgentStatus;
+use crate::rollout::PhaseName;
 
 /// The health of an agent, from good to bad. The words are those of Argo CD and Argo Rollouts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -67,7 +68,8 @@ impl AgentStatus {
     /// Whether the candidate has failed, and is kept because stable is broken.
     pub(crate) fn keeps_failed_candidate(&self) -> bool {
         let has = |reason| self.conditions.iter().any(|condition| known(&condition.reason) == Some(reason));
-        has(Reason::AnalysisFailed) && has(Reason::Rejected)
+        let is_beside_outage = has(Reason::StableNotAnswering) && self.phase == PhaseName::Stepping;
+        has(Reason::Rejected) && (has(Reason::AnalysisFailed) || is_beside_outage)
     }
 
     /// The conditions that say that something is wrong.

@@ -1,5 +1,6 @@
 //! The history of a rollout.
 
+use std::cmp::Reverse;
 use std::fmt;
 
 use jiff::Timestamp;
@@ -11,10 +12,13 @@ use crate::decision::{AnalysisPlace, RollbackReason};
 use crate::ids::{AgentKey, CommitSha, RolloutId, Weight};
 use crate::report::{FormatVersion, RolloutStart, StepState, StepView};
 use crate::rollout::facts::Fact;
+use crate::rollout::state::candidates::CandidateVersion;
 use crate::rollout::state::confirmation::Confirmation;
 use crate::rollout::state::measurements::MetricRecord;
 use crate::rollout::state::pairwise::{ComparedCase, PairwiseResult};
+use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::side_records::MetricRecords;
+use crate::rollout::state::transcript::{TranscriptUsage, keep_within_limit};
 use crate::rollout::status::report::RolloutReport;
 use crate::text::inert;
 
@@ -72,6 +76,9 @@ pub(crate) struct RolloutHistory {
     pub(crate) rollout: RolloutId,
     /// Pack and version of the candidate.
     pub(crate) candidate: String,
+    /// What its author calls it, if that is not `candidate`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) name: Option<String>,
     /// The commit of the config branch that started the rollout.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) config_commit: Option<CommitSha>,
@@ -99,6 +106,9 @@ pub(crate) struct RolloutHistory {
     /// More about a failure, such as the metric. For a promotion, what was not checked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) detail: Option<String>,
+    /// Why it has failed, in one sentence.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) cause: Option<String>,
     /// The commit of the decision. For a promoted edit, the commit that started the rollout.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) decision_commit: Option<CommitSha>,
@@ -183,6 +193,14 @@ pub(crate) fn add_measurements(known: &mut Vec<MetricHistory>, newer: &[MetricHi
             }
         }
     }
+    // The last failure has ended the rollout, so its cases stay.
+    let mut measurements = Vec::from_iter(known.iter_mut().flat_map(|metric| &mut metric.record.last));
+    measurements.retain(|taken| !taken.transcripts.is_empty());
+    measurements.sort_by_key(|taken| Reverse(taken.at));
+    let mut used = TranscriptUsage::default();
+    for taken in measurements {
+        keep_within_limit(&mut taken.transcripts, &mut used);
+    }
 }
 
 /// An event in the history of a rollout.
@@ -216,6 +234,7 @@ impl RolloutHistory {
             agent: agent.clone(),
             rollout: rollout.clone(),
             candidate: candidate.to_owned(),
+            name: None,
             config_commit: config_commit.cloned(),
             stable_version: None,
             candidate_version: None,
@@ -225,12 +244,30 @@ impl RolloutHistory {
             outcome: None,
             reason: None,
             detail: None,
+            cause: None,
             decision_commit: None,
             revert: None,
             steps: Vec::new(),
             metrics: Vec::new(),
             events: Vec::new(),
         }
+    }
+
+    pub(crate) fn name(&self) -> &str {
+        self.name.as_ref().unwrap_or(&self.candidate)
+    }
+
+    /// Returns whether the name has changed. A commit can be found after the verdict.
+    pub(crate) fn update_name(&mut self, state: &RolloutState) -> bool {
+        let name = state.candidate_of(&self.rollout).map(CandidateVersion::name).filter(|name| name != self.name());
+        let has_changed = name.is_some();
+        self.name = name.or(self.name.take());
+        has_changed
+    }
+
+    /// Why it was rolled back, beyond the `reason`. Can be empty.
+    pub(crate) fn cause(&self) -> &str {
+        self.cause.as_ref().or(self.detail.as_ref()).map_or("", String::as_str)
     }
 
     /// Adds a fact. `config_commit` is the commit that Serin has applied.
@@ -241,6 +278,7 @@ impl RolloutHistory {
         report: &RolloutReport,
         now: Timestamp,
     ) {
+        self.update_name(&report.state);
         if let Fact::AnalysisFailed { is_event: false, .. } = fact {
             // It repeats an earlier failure, or its rollback follows.
             return;
@@ -278,7 +316,9 @@ impl RolloutHistory {
             Fact::RolledBack { reason, .. } => {
                 self.end(RolloutOutcome::RolledBack, now);
                 self.reason = Some(reason.to_string());
-                self.detail = report.state.rejection_by(&self.rollout).map(|rejected| rejected.detail.clone());
+                let rejected = report.state.rejection_by(&self.rollout);
+                self.detail = rejected.map(|rejected| rejected.detail.clone());
+                self.cause = rejected.and_then(|rejected| Some(rejected.explanation.as_ref()?.cause.clone()));
                 // After a failure, Serin commits the rollback later. Otherwise, a person did.
                 self.decision_commit = config_commit.cloned().filter(|_| !reason.is_failure() || self.detail.is_none());
             }
@@ -333,6 +373,7 @@ impl RolloutHistory {
         before.steps.append(&mut self.steps);
         before.events.append(&mut self.events);
         add_measurements(&mut before.metrics, &self.metrics);
+        before.name = self.name.take().or(before.name);
         match self.ended_at.filter(|_| self.outcome == Some(RolloutOutcome::RolledBack)) {
             Some(at) if before.outcome == Some(RolloutOutcome::Promoted) => {
                 before.revert = Some(PromotionRevert { at, commit: self.decision_commit.take() });
@@ -345,6 +386,7 @@ impl RolloutHistory {
                     let gaps = before.detail.take().filter(|_| self.reason.is_none());
                     (before.outcome, before.ended_at) = (self.outcome.take(), self.ended_at);
                     (before.reason, before.detail) = (self.reason.take(), self.detail.take().or(gaps));
+                    before.cause = self.cause.take();
                 }
             }
         }

@@ -9,6 +9,7 @@
 //! |---|---|
 //! | What is the result of a commit, or of a release? | `commit_result`, `release_result` |
 //! | What does the first line of the web page say? | `outlook` |
+//! | Why was the last version rejected, and which command helps? | `rejection` |
 //! | What does a rollout change? | `change` |
 //! | What still works as in earlier formats? | `deprecated`, `old_messages` |
 
@@ -27,6 +28,7 @@ mod old_messages;
 pub(crate) mod outlook;
 mod pods;
 pub(crate) mod preset;
+pub(crate) mod rejection;
 mod shown;
 mod sources;
 mod start;

@@ -85,6 +85,12 @@ pub(super) fn next_event(
     if let Some(failure) = &state.pods.failures.candidate.instability {
         return goes_on(failure.end(AgentSide::Candidate, allowed));
     }
+    if let Some(correction) = state.delivery().and_then(|it| it.correction.as_ref()).filter(|it| now < it.until) {
+        return event(
+            None,
+            &format!("commit {} replaces this release, once it is deployed", correction.commit.short()),
+        );
+    }
     let Phase::Stepping(StepProgress { steps_done, .. }) = rollout.phase else {
         return Some(after_holds(None, "rolling update of stable", waits_for));
     };

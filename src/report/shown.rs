@@ -1,10 +1,13 @@
 //! Where the status for people differs from the JSON, whose values programs read.
 
 use crate::api::conditions::ConditionType;
+use crate::api::version::title::is_vague;
+use crate::ids::RolloutId;
 use crate::report::AgentCondition;
 use crate::report::health::known;
 use crate::report::status::AgentStatus;
 use crate::rollout::PhaseName;
+use crate::rollout::state::candidates::CandidateVersion;
 use crate::rollout::state::followed::DeployRecord;
 use crate::rollout::status::NO_PROVIDERS;
 
@@ -12,11 +15,36 @@ impl AgentStatus {
     /// The version of the candidate. It never equals the label of stable.
     pub(crate) fn candidate_label(&self) -> Option<String> {
         let version = &self.rollout.as_ref()?.candidate_version;
+        if let Some(name) = self.details.candidate_name.as_ref().filter(|_| is_vague(version)) {
+            return Some(name.clone());
+        }
         if self.stable_version.as_ref() != Some(version) {
             return Some(version.clone());
         }
         let note = if self.phase == PhaseName::Promoting { "promoted" } else { "changed" };
         Some(format!("{version} ({note})"))
+    }
+
+    /// The version of stable, with the commit of the edit that it has got last.
+    pub(crate) fn stable_label(&self) -> Option<String> {
+        let version = self.stable_version.as_ref()?;
+        Some(match self.promoted_candidate().and_then(|candidate| candidate.commit.as_ref()) {
+            Some(commit) => format!("{version} from {commit}"),
+            None => version.clone(),
+        })
+    }
+
+    /// The candidate that stable runs now.
+    fn promoted_candidate(&self) -> Option<&CandidateVersion> {
+        let state = self.state.as_ref()?;
+        let stable = state.last_proven()?.digest(&self.agent.namespace);
+        state.promotions.iter().map(|promotion| &promotion.candidate).rfind(|candidate| candidate.digest == stable)
+    }
+
+    /// What people call the candidate of a `rollout` with this `title`.
+    pub(crate) fn name_of(&self, rollout: &RolloutId, title: &str) -> String {
+        let recorded = self.state.as_ref().and_then(|state| state.candidate_of(rollout));
+        recorded.map_or_else(|| title.to_owned(), CandidateVersion::name)
     }
 
     /// The conditions, without those about parts that the agent lacks. Omnia's tools expect them.

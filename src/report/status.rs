@@ -256,6 +256,11 @@ impl AgentStatus {
         let mut details = Box::new(StatusDetails::read(live));
         // The message comes from the report, which can be newer than the live status.
         details.revert = report.revert.clone().or(details.revert);
+        details.candidate_name = state
+            .active
+            .as_ref()
+            .map(|rollout| &rollout.candidate)
+            .and_then(|it| Some(it.name()).filter(|name| *name != it.title));
         let mut status = Self {
             version: FormatVersion,
             agent: live.agent_key(),

@@ -67,6 +67,9 @@ pub(crate) struct AgentView {
     /// Whether `decisions` has those of the status branch.
     #[serde(skip)]
     pub(crate) has_history: bool,
+    /// The names of their candidates.
+    #[serde(skip)]
+    pub(crate) names: BTreeMap<RolloutId, String>,
 }
 
 /// The progress of a step.
@@ -191,6 +194,7 @@ impl AgentView {
             metrics: Vec::new(),
             decisions: status.last_outcome.iter().map(DecisionView::of).collect(),
             has_history: false,
+            names: BTreeMap::new(),
             status,
         }
     }
@@ -253,6 +257,7 @@ impl AgentView {
     /// Adds the steps and decisions of past rollouts.
     pub(crate) fn add_histories(&mut self, histories: &[RolloutHistory]) {
         self.has_history = true;
+        self.names.extend(histories.iter().map(|history| (history.rollout.clone(), history.name().to_owned())));
         let current = self.status.rollout.as_ref().map(|rollout| &rollout.id);
         let last = self.status.last_outcome.as_ref().map(|last| &last.rollout);
         if let Some(history) = histories.iter().find(|history| Some(&history.rollout) == current.or(last)) {
@@ -263,6 +268,11 @@ impl AgentView {
         }
         histories.iter().flat_map(DecisionView::all_of).for_each(|decision| self.add_decision(decision));
         self.decisions.sort_by_key(|decision| std::cmp::Reverse(decision.at));
+    }
+
+    /// What people call the candidate of a decision.
+    pub(crate) fn name_of(&self, decision: &DecisionView) -> String {
+        self.status.name_of(&decision.rollout, self.names.get(&decision.rollout).unwrap_or(&decision.candidate))
     }
 
     fn add_decision(&mut self, decision: DecisionView) {

@@ -82,6 +82,7 @@ fn in_flight() -> AgentStatus {
         state: Some(Box::new(RolloutState {
             rejected: vec![RejectedCandidate {
                 failed_step: None,
+                explanation: None,
                 rollout: RolloutId::new("r-20251224-080000"),
                 candidate: CandidateVersion {
                     digest: Digest::new("sha256:ab12"),
@@ -89,6 +90,7 @@ fn in_flight() -> AgentStatus {
                     version: "1.10".to_owned(),
                     pinned_version: Some("1.10".to_owned()),
                     has_new_image: None,
+                    commit: None,
                 },
                 reason: RollbackReason::PodUnhealthy,
                 detail: String::new(),
@@ -107,6 +109,8 @@ fn history() -> RolloutHistory {
     RolloutHistory {
         version: FormatVersion,
         detail: None,
+        name: None,
+        cause: None,
         start: None,
         agent: agent(),
         rollout: RolloutId::new("r-20251224-080000"),

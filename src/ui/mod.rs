@@ -6,7 +6,7 @@
 //! | `page` | pure: turns the views of [`report`](crate::report) into HTML and SVG |
 //! | `routes` | the URLs, as HTML and as JSON |
 //! | `guard` | the methods and hosts that are accepted, and the headers of each response |
-//! | `assets` | the style sheet, and the script that loads the open page again |
+//! | `assets` | the style sheet, and the scripts that load the open page again and filter its cases |
 
 mod guard;
 pub(crate) mod page;

@@ -19,9 +19,10 @@ use crate::ui::guard;
 use crate::ui::page::{AgentPage, ErrorPage, HistoryPage, ListPage, ListQuery, PageFrame, Paging};
 use crate::ui::read::PageReader;
 
-const ASSETS: [(&str, &str, &str); 3] = [
+const ASSETS: [(&str, &str, &str); 4] = [
     ("page.css", "text/css; charset=utf-8", include_str!("assets/page.css")),
     ("page.js", "text/javascript; charset=utf-8", include_str!("assets/page.js")),
+    ("cases.js", "text/javascript; charset=utf-8", include_str!("assets/cases.js")),
     ("icon.svg", "image/svg+xml", include_str!("assets/icon.svg")),
 ];
 

@@ -20,7 +20,7 @@ use crate::api::version::{PACK, PROVIDERS, REGISTRY, VersionField};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::report::RolloutStart;
 
-pub(crate) use words::WordRun;
+pub(crate) use words::{WordRun, diff as diff_words};
 
 /// The differences between stable and the candidate.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -48,6 +48,8 @@ pub(crate) enum VersionPart {
     /// Any other field or file of the prompt pack.
     Pack,
     Model,
+    /// Any other value in the files of a Deployment.
+    Setting,
     Tool,
     Image,
 }

@@ -6,6 +6,8 @@ const INTERVAL = 2000;
 const TIMEOUT = 25000;
 // Without an update for this long, the page says that it is old.
 const OLD = 8000;
+// The attributes that say what a person has unfolded or filtered.
+const OF_READER = ["open", "hidden"];
 
 let updatedAt = Date.now();
 let isLoading = false;
@@ -15,10 +17,10 @@ function update(shown, next) {
   if (shown.nodeName !== next.nodeName || shown.id !== next.id) return shown.replaceWith(next);
   if (shown.nodeType !== Node.ELEMENT_NODE) return void (shown.nodeValue = next.nodeValue);
   for (const name of shown.getAttributeNames()) {
-    if (name !== "open" && !next.hasAttribute(name)) shown.removeAttribute(name);
+    if (!OF_READER.includes(name) && !next.hasAttribute(name)) shown.removeAttribute(name);
   }
   for (const { name, value } of next.attributes) {
-    if (shown.getAttribute(name) !== value) shown.setAttribute(name, value);
+    if (!OF_READER.includes(name) && shown.getAttribute(name) !== value) shown.setAttribute(name, value);
   }
   const [old, wanted] = [[...shown.childNodes], [...next.childNodes]];
   wanted.forEach((child, at) => (old[at] ? update(old[at], child) : shown.append(child)));

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use askama::Template;
 
+use crate::api::analysis::verdict::comparison::STABLE_SUFFIX;
 use crate::api::conditions::Reason;
 use crate::git::CommitInfo;
 use crate::git::checkout::MAIN_BRANCH;
@@ -13,15 +14,16 @@ use crate::report::change::VersionChange;
 use crate::report::history::RolloutHistory;
 use crate::report::outlook::AgentOutlook;
 use crate::report::view::AgentView;
-use crate::report::{PodCounts, RolloutOutcome, StepState, StepView};
+use crate::report::{AgentHealth, PodCounts, RolloutOutcome, StepState, StepView};
 use crate::rollout::PhaseName;
-use crate::rollout::state::cases::{FailedCase, StableResult};
-use crate::rollout::state::confirmation::Confirmation;
+use crate::rollout::state::followed::DeployRecord;
+use crate::rollout::state::measurements::MetricRecord;
+use crate::rollout::state::pairwise::PairwiseResult;
 use crate::ui::page::diff::{DiffPiece, diff_pieces, part_label};
 use crate::ui::page::links::{TextPiece, agent_path, message_pieces, rollout_path, subject_pieces};
 use crate::ui::page::plot::MetricPlot;
 use crate::ui::page::timeline::{TimelineNode, timeline};
-use crate::ui::page::{PageFrame, RepositoryLinks, StateBadge, cause};
+use crate::ui::page::{CaseList, PageFrame, RepositoryLinks, StateBadge, cause};
 
 /// How many pods of a version are drawn.
 const MAX_DOTS: u32 = 24;
@@ -163,15 +165,22 @@ impl<'a> AgentPage<'a> {
         analyses.filter(is_open).filter(|step| metrics.iter().all(|metric| metric.step != step.step)).collect()
     }
 
-    fn failed_cases(&self) -> Vec<&FailedCase> {
-        let metrics = self.details.rollout.iter().flat_map(|rollout| &rollout.metrics);
-        metrics.flat_map(|metric| metric.record.failed_cases()).collect()
+    fn cases(&self) -> CaseList {
+        CaseList::of_records(
+            self.details.rollout.iter().flat_map(|rollout| &rollout.metrics).map(|metric| &metric.record),
+        )
     }
 
-    /// The results of `confirm` in which a version has missed a case.
-    fn confirmations(&self) -> Vec<&Confirmation> {
+    /// What all cases of each metric add up to.
+    fn summaries(&self) -> Vec<String> {
+        let summary = |record: &MetricRecord| {
+            let compared = PairwiseResult::of(record).map(|result| format!("the candidate {result}"));
+            let summary = compared.or_else(|| Some(record.confirmation()?.summary()));
+            let summary = summary.or_else(|| Some(record.last.last()?.cases.as_ref()?.to_string()));
+            Some(format!("{}: {}", record.name, summary.filter(|_| !record.name.ends_with(STABLE_SUFFIX))?))
+        };
         let metrics = self.details.rollout.iter().flat_map(|rollout| &rollout.metrics);
-        metrics.filter_map(|metric| metric.record.confirmation()).filter(|found| !found.cases.is_empty()).collect()
+        metrics.filter_map(|metric| summary(&metric.record)).collect()
     }
 
     /// The commit with which Serin has rolled the rollout back.
@@ -204,7 +213,7 @@ impl<'a> AgentPage<'a> {
         let is_deployed = status.conditions.iter().any(|condition| condition.reason == Reason::NotPromoted.to_string());
         let retry = match status.deploy_record() {
             _ if !is_rejected => None,
-            // `serin retry` cannot edit the files of another tool.
+            _ if status.can_retry() => Some(serin("retry", &agent)),
             Some(record) if record.is_reverted() || !is_deployed => self.rollback_commit().and_then(revert),
             Some(_) | None => Some(serin("retry", &agent)),
         };
@@ -213,6 +222,9 @@ impl<'a> AgentPage<'a> {
             is_paused.then(|| ("Go on to the next step", serin("resume", &agent))),
             is_open.then(|| ("Skip the remaining steps", serin("promote", &agent))),
             is_open.then(|| ("Return to the stable version", serin("abort", &agent))),
+            status
+                .can_accept()
+                .then(|| ("Accept the change as intended", serin("retry", &format!("{agent} --accept REASON")))),
             retry.map(|command| ("Try the last candidate again", command)),
             self.details.undo().and_then(|(action, commit)| Some((action, revert(commit)?))),
             can_publish.then(|| ("Roll out the prompts that are in DIRECTORY", serin("pack publish", "DIRECTORY"))),
@@ -221,9 +233,12 @@ impl<'a> AgentPage<'a> {
     }
 }
 
-/// Whether nothing has happened since a rollback. The agent is healthy, but its author is not done.
+/// Whether nothing but its revert has followed a rollback. The author is not done then.
 fn rests_after_rollback(view: &AgentView, outlook: &AgentOutlook) -> bool {
-    outlook.then.is_none()
+    let awaits_revert = view.health == AgentHealth::Progressing
+        && view.status.rollout.is_none()
+        && view.status.deploy_record().is_some_and(DeployRecord::is_reverted);
+    (outlook.then.is_none() || awaits_revert)
         && view.status.last_outcome.as_ref().is_some_and(|last| last.outcome == RolloutOutcome::RolledBack)
 }
 
@@ -235,12 +250,4 @@ fn look(view: &AgentView, outlook: &AgentOutlook) -> &'static str {
 /// For each pod that is drawn, whether it is ready.
 fn dots(pods: &PodCounts) -> Vec<bool> {
     (0..pods.wanted.max(pods.ready).min(MAX_DOTS)).map(|pod| pod < pods.ready).collect()
-}
-
-fn stable_badge(case: &FailedCase) -> StateBadge {
-    match case.stable {
-        StableResult::Passed => StateBadge { look: "good", label: "Passed" },
-        StableResult::Failed => StateBadge { look: "bad", label: "Failed too" },
-        StableResult::Unknown => StateBadge { look: "skip", label: "Unknown" },
-    }
 }

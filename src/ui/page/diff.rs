@@ -18,6 +18,7 @@ pub(super) fn part_label(text: &ChangedText) -> &'static str {
         VersionPart::Prompt => "Prompt",
         VersionPart::Pack => "Pack",
         VersionPart::Model => "Model",
+        VersionPart::Setting => "Setting",
         VersionPart::Tool => "Tools",
         VersionPart::Image => "Image",
     }

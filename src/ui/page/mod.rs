@@ -4,6 +4,7 @@
 //! All links are relative, so that a proxy can serve the pages below any path.
 
 mod agent;
+mod cases;
 mod diff;
 mod history;
 mod links;
@@ -11,6 +12,7 @@ mod list;
 mod overview;
 mod plot;
 mod query;
+mod report;
 #[cfg(test)]
 mod tests;
 mod timeline;
@@ -25,11 +27,13 @@ use crate::report::times::{absolute, distance};
 use crate::report::{AgentHealth, RolloutOutcome};
 
 pub(crate) use agent::{AgentDetails, AgentPage};
+pub(crate) use cases::CaseList;
 pub(crate) use history::{AgentPast, HistoryPage};
 pub(crate) use links::{RepositoryLinks, rollout_url};
 pub(crate) use list::ListPage;
 pub(crate) use overview::{AgentOverview, ListedAgent};
 pub(crate) use query::{ListQuery, Paging};
+pub(crate) use report::{MetricVerdict, ReportPage, ReportVerdict};
 
 /// How many problems of sources are on top of a page.
 const MAX_WARNINGS: usize = 10;
@@ -109,8 +113,11 @@ impl StateBadge {
 
 /// Why a rollout was rolled back, or what was not checked before its promotion.
 fn cause(rollout: &RolloutHistory) -> String {
-    let parts = rollout.reason.iter().chain(&rollout.detail).filter(|part| !part.is_empty());
-    parts.map(String::as_str).collect::<Vec<_>>().join(": ")
+    match (&rollout.reason, rollout.cause()) {
+        (Some(reason), "") => reason.clone(),
+        (Some(reason), cause) => format!("{cause} ({reason})"),
+        (None, gaps) => gaps.to_owned(),
+    }
 }
 
 /// A request that has no view.

@@ -75,6 +75,8 @@ impl ListedAgent {
         let title = last.map(|last| &last.candidate).or(active.map(|active| &active.candidate_version))?;
         let started_at = active.map(|it| it.started_at).or(id.started_at()).or(last.map(|it| it.at))?;
         let mut history = on_branch.unwrap_or_else(|| RolloutHistory::new(&status.agent, id, title, None, started_at));
+        let name = status.details.candidate_name.clone().filter(|_| active.is_some());
+        history.name = history.name.or(name).or_else(|| Some(status.name_of(id, title)).filter(|name| name != title));
         if let Some(active) = active {
             add_measurements(&mut history.metrics, &self.view.metrics);
             history.start = history.start.or_else(|| self.start.clone());
@@ -83,6 +85,7 @@ impl ListedAgent {
         if let Some(last) = last.filter(|_| history.outcome.is_none()) {
             let result = status.state.as_ref().and_then(|state| state.last_result.as_ref());
             history.end(last.outcome, last.at);
+            history.cause = status.last_rejection().map(|rejected| rejected.cause().to_owned());
             history.reason.clone_from(&last.reason);
             history.detail = result.map(|it| it.detail.clone()).filter(|_| last.outcome == RolloutOutcome::RolledBack);
         }

@@ -135,9 +135,10 @@ fn a_comparison_shows_both_answers_as_text() {
     let details = AgentDetails { rollout: Some(rollout), ..Default::default() };
     let frame = PageFrame { root: String::new(), place: String::new(), now, overview: None, outdated: None };
     let page = AgentPage::new(&frame, &agent, Some(&id), &details).render().unwrap();
-    let texts = ["lost 1, won 1 and tied 2", ">Lost<", "Welcome", "Go away", "It is rude", ">Won<"];
+    let texts =
+        ["lost 1, won 1 and tied 2", "data-group=\"Lost", "It is rude", "Welcome", "Go away", "data-group=\"Won"];
     assert!(texts.map(|text| page.find(text).unwrap()).is_sorted(), "{page}");
-    assert!(!page.contains("<b>Go") && !page.contains("Failed test conversations"));
+    assert!(!page.contains("<b>Go") && !page.contains("data-group=\"Failed"));
 }
 
 #[test]

@@ -20,6 +20,7 @@ use crate::clock::Clock;
 use crate::cluster::ClusterReader;
 use crate::ids::{AgentKey, RolloutId};
 use crate::report::change::VersionChange;
+use crate::report::history::RolloutHistory;
 use crate::report::view::AgentView;
 use crate::report::{SourceStatus, missing_agents, problem_of};
 use crate::ui::page::{AgentOverview, ListedAgent, PageFrame, RepositoryLinks};
@@ -45,6 +46,11 @@ pub(crate) struct SourcesReport {
 #[async_trait]
 pub(crate) trait SourcesReader: Send + Sync {
     async fn report(&self) -> SourcesReport;
+
+    /// The last rollouts of an agent that this process has run, oldest first.
+    fn histories(&self, _agent: &AgentKey) -> Vec<RolloutHistory> {
+        Vec::new()
+    }
 }
 
 /// A report that a task keeps up to date.

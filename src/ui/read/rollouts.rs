@@ -58,6 +58,9 @@ impl PageReader {
         let mut details = AgentDetails { view: listed.map(|it| it.view.clone()), notes, unread, ..Default::default() };
         let id = id.or_else(|| listed?.latest_rollout());
         let mut on_branch = None;
+        if found.is_none() {
+            on_branch = self.sources.histories(agent).into_iter().find(|history| Some(&history.rollout) == id);
+        }
         if let Some(found @ (index, files)) = &found {
             on_branch = self.histories(found, id.map(|id| history_path(agent, id)), &mut details.notes).await.pop();
             if let Some(view) = &mut details.view {
@@ -103,6 +106,8 @@ impl PageReader {
         let listed = overview.get(agent);
         let BranchSearch { found, unread, mut notes } = self.branch_of(agent, listed).await;
         let mut paths = found.as_ref().map(|(_, files)| files.history_paths(agent)).unwrap_or_default();
+        let in_memory = if found.is_none() { self.sources.histories(agent) } else { Vec::new() };
+        paths.extend(in_memory.iter().rev().map(|history| history_path(agent, &history.rollout)));
         // The branch is some seconds behind.
         let latest = listed.and_then(|listed| Some((listed, listed.latest_rollout()?)));
         let unwritten = latest.map(|(_, id)| history_path(agent, id)).filter(|path| !paths.contains(path));
@@ -115,7 +120,7 @@ impl PageReader {
         for path in paths {
             let on_branch = match &found {
                 Some(found) => self.histories(found, [path.clone()], &mut notes).await.pop(),
-                None => None,
+                None => in_memory.iter().find(|history| history_path(agent, &history.rollout) == path).cloned(),
             };
             rollouts.extend(match latest.filter(|(_, id)| history_path(agent, id) == path) {
                 Some((listed, id)) => listed.rollout(id, on_branch),
@@ -190,7 +195,8 @@ impl PageReader {
         found: Option<&FoundBranch>,
     ) -> VersionChange {
         let edited: Arc<[_]> = EditedConfigMap::all_of(start, &rollout.agent.namespace).into();
-        if !edited.is_empty()
+        // The variables of a followed Deployment are in git too.
+        if (!edited.is_empty() || start.is_edit && start.candidate["promptPackRef"].is_null())
             && let Some((index, files)) = found
             && let Some(commit) = &rollout.config_commit
         {
@@ -202,7 +208,10 @@ impl PageReader {
                 }
             }
         }
-        let missing = edited.iter().map(|config_map| format!("Edit of ConfigMap {} in git", config_map.name()));
+        let missing = edited.iter().map(|config_map| match found {
+            Some(_) => format!("Edit of ConfigMap {} in git", config_map.name()),
+            None => format!("Status branch for the edit of ConfigMap {}", config_map.name()),
+        });
         VersionChange { missing: missing.collect(), ..VersionChange::default() }
     }
 

@@ -13,7 +13,7 @@ use crate::support::browser::{Browser, ENTER};
 use crate::support::until;
 
 /// As markup, it would end a text or an attribute, and add an element of the class `x`.
-const MARKUP: &str = " '\"></dd><img class=x src=x onerror=a()>&lt;";
+pub(super) const MARKUP: &str = " '\"></dd><img class=x src=x onerror=a()>&lt;";
 
 const AGENT: &str = "/agents/shop/support-agent";
 
@@ -155,6 +155,9 @@ impl Visit {
     async fn see_the_rollback(&self) {
         let browser = &self.browser;
         browser.until(".timeline .bad", "4. analysis smoke stopped here").await;
+        // The browser renders only the cases on the screen.
+        browser.until("#cases", "All").await;
+        browser.value("document.querySelector('#cases').scrollIntoView()").await;
         self.until_marked("#cases h3", "refund time").await;
         self.until_marked("#cases .question", "When do I get my money?").await;
         self.until_marked(".answers section:first-child", OLD_RULE).await;
@@ -164,7 +167,16 @@ impl Visit {
         browser.until("#commits", "Rollback").await;
         browser.until("#headline", "Waits for your next push. The last rollout was rolled back.").await;
         browser.until("#commands", "serin retry shop/support-agent").await;
+        browser.until("#commands", "serin retry shop/support-agent --accept REASON").await;
         self.look("rolled-back").await;
+
+        // An update takes away no search.
+        browser.tab_to("#cases [type=search]").await;
+        browser.press("no such word").await;
+        let before = browser.texts("footer").await;
+        until("an update", || async { browser.texts("footer").await != before }).await;
+        assert_eq!(browser.value("document.querySelector('.case').hidden").await, true);
+        self.open(AGENT).await;
     }
 
     /// Returns the lasting path of the rollout.
@@ -192,6 +204,7 @@ impl Visit {
         let ui = Ui::start(&["--from-git", "--repo", clone.directory().to_str().unwrap()]).await;
         self.browser.open(&format!("http://127.0.0.1:{}{path}", ui.port)).await;
         self.see_the_change().await;
+        self.browser.value("document.querySelector('#cases').scrollIntoView()").await;
         self.until_marked(".answers", "you get your money right away!").await;
         self.browser.until(".notices", "the last commit on serin/status/prod").await;
         self.look("from-git").await;

@@ -4,6 +4,7 @@ mod adopted;
 mod browser;
 mod cluster;
 mod http;
+mod report;
 mod shop;
 
 use std::io::{Read as _, Write as _};

@@ -38,6 +38,11 @@ pub(super) struct Shop {
 
 impl Shop {
     pub(super) async fn open(mark: &'static str) -> Self {
+        Self::open_with(mark, &json!({})).await
+    }
+
+    /// `more` is a merge patch for the settings.
+    pub(super) async fn open_with(mark: &'static str, more: &Value) -> Self {
         let server = GitServer::start(Protocol::Git);
         server.create("config");
         let clone = Clone::of(server.repository("config").to_str().unwrap());
@@ -49,11 +54,12 @@ impl Shop {
         shop.clone.push();
 
         let file = scratch("shop").join("serin.yaml");
-        let settings = json!({
+        let mut settings = json!({
             "clusterName": "prod", "simulate": true, "allowPush": true, "mirrorDir": "mirror", "listen": "none",
             "sources": [{"name": "shop", "repo": shop.server.url("config"), "pollInterval": "1s"}],
             "statusBranch": {"interval": "1s"}, "ui": {"listen": "127.0.0.1:0", "url": "https://serin.example.com"},
         });
+        json_patch::merge(&mut settings, more);
         std::fs::write(&file, settings.to_string()).unwrap();
         let loaded = load(file.to_str(), GivenSettings::default(), &Environment::default(), SettingsUse::Daemon);
         let settings = loaded.unwrap().settings;

@@ -1,5 +1,7 @@
-//! Reads the prompts of a Deployment from git. The cluster may have decrypted values instead.
+//! Reads the prompts and settings of a Deployment from git. The cluster may have decrypted values
+//! instead.
 
+mod settings;
 mod texts;
 
 use std::collections::BTreeSet;

@@ -5,6 +5,7 @@
 
 use serde_json::Value;
 
+use super::settings::settings_in;
 use crate::api::version::PACK;
 use crate::api::version::content::{ContentItem, without_hash};
 use crate::blame::{FileChange, FileText, PathCommit, is_encrypted};
@@ -91,6 +92,10 @@ fn in_file(file: &TreePath, text: &FileText, config_maps: &[&str]) -> Texts {
             None | Some("HelmRelease" | "Application" | "Kustomization") => {
                 prompts.extend(in_values(path.rsplit('/').next().unwrap_or(path), &document));
             }
+            Some("Deployment") => {
+                let name = document["metadata"]["name"].as_str().unwrap_or_default();
+                prompts.extend(settings_in(name, &document["spec"]["template"]["spec"]));
+            }
             Some(_) => {}
         }
     }
@@ -104,9 +109,9 @@ fn in_config_map(manifest: &Value) -> Texts {
     in_values(without_hash(manifest["metadata"]["name"].as_str().unwrap_or_default()), &manifest["data"])
 }
 
-/// The prompts among the `values` of a file or a ConfigMap with the name `owner`.
+/// The prompts and settings among the `values` of a file or a ConfigMap with the name `owner`.
 fn in_values(owner: &str, values: &Value) -> Texts {
-    let mut prompts = Texts::new();
+    let mut prompts = settings_in(owner, values);
     for (key, [_, text]) in changed_leaves(&Value::Null, values) {
         let name = format!("{key} of {owner}");
         let is_structured = serde_json::from_str::<Value>(&text).is_ok() || has_ending(&key, &SETTINGS_FILES);
@@ -118,7 +123,7 @@ fn in_values(owner: &str, values: &Value) -> Texts {
 }
 
 /// Helm values can embed whole manifests.
-fn has_secret(value: &Value) -> bool {
+pub(super) fn has_secret(value: &Value) -> bool {
     match value {
         Value::Object(fields) => {
             value["kind"] == "Secret" || fields.contains_key("sops") || fields.values().any(has_secret)
@@ -128,7 +133,7 @@ fn has_secret(value: &Value) -> bool {
     }
 }
 
-fn may_be_secret(name: &str) -> bool {
+pub(super) fn may_be_secret(name: &str) -> bool {
     SECRET_WORDS.iter().any(|word| name.to_lowercase().contains(word))
 }
 

@@ -1,0 +1,53 @@
+//! The HTML file of `serin eval --report`. It loads nothing, and runs only its own script.
+
+use askama::Template;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use sha2::{Digest as _, Sha256};
+
+use super::{CaseList, StateBadge};
+
+const STYLE: &str = include_str!("../assets/page.css");
+const SCRIPT: &str = include_str!("../assets/cases.js");
+
+#[derive(Template)]
+#[template(path = "report.html")]
+pub(crate) struct ReportPage {
+    /// The name of the RolloutAnalysis.
+    pub(crate) template: String,
+    pub(crate) verdict: ReportVerdict,
+    pub(crate) metrics: Vec<MetricVerdict>,
+    pub(crate) cases: CaseList,
+}
+
+pub(crate) struct MetricVerdict {
+    pub(crate) verdict: ReportVerdict,
+    pub(crate) lines: Vec<String>,
+}
+
+#[derive(Clone, Copy)]
+pub(crate) enum ReportVerdict {
+    Passed,
+    Failed,
+    NoResult,
+}
+
+impl ReportVerdict {
+    fn badge(self) -> StateBadge {
+        match self {
+            Self::Passed => StateBadge { look: "good", label: "Passed" },
+            Self::Failed => StateBadge { look: "bad", label: "Failed" },
+            Self::NoResult => StateBadge { look: "alert", label: "No result" },
+        }
+    }
+}
+
+impl ReportPage {
+    pub(crate) fn html(&self) -> String {
+        self.render().expect("the templates only write to a string")
+    }
+}
+
+fn script_digest() -> String {
+    STANDARD.encode(Sha256::digest(SCRIPT))
+}
