@@ -40,7 +40,7 @@ pub fn run(args: &CommitArgs, given: &GivenSettings, environment: &Environment) 
     ];
     let flags = String::from_iter(flags.into_iter().filter_map(|(flag, value)| Some(format!(" --{flag} {}", value?))));
     let hint = format!("to abort without git, run: serin abort {} --in-cluster{flags}", args.agent);
-    commit::run(args, given, environment, &SteeringCommand { without_git: Some(&hint), ..SteeringCommand::new(plan) })
+    commit::run(args, given, environment, &SteeringCommand { without_git: Some(&hint), ..SteeringCommand::new(&plan) })
         .map_err(|failure| match failure.status() {
             ExitStatus::Unavailable => failure.hint(&hint),
             _ => failure,
@@ -129,7 +129,7 @@ fn no_candidate_hint(status: Option<&AgentStatus>, undo: &str) -> String {
     }
 }
 
-fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
+pub(super) fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
     let in_cluster = agent.edit_on_trial();
     let content = in_cluster.as_ref().and_then(ContentReturn::to_stable_of);
     let edit = match in_cluster.and_then(|in_cluster| by_hand::abort_edit(&agent.key, &agent.manifest, &in_cluster)) {
@@ -150,7 +150,16 @@ fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
             format!("all traffic returns to the stable version{now}, and the candidate's pods are deleted")
         }
     };
-    Ok(PlannedCommit { edit, content, effect, during_freeze: DuringFreeze::GoesOn, notes: Vec::new(), hint: None })
+    Ok(PlannedCommit {
+        edit,
+        content,
+        reason: None,
+        undone: None,
+        effect,
+        during_freeze: DuringFreeze::GoesOn,
+        notes: Vec::new(),
+        hint: None,
+    })
 }
 
 /// The edit for a followed Deployment, whose change Serin reverts itself.

@@ -72,7 +72,7 @@ pub(crate) enum Command {
     Abort(abort::AbortArgs),
     /// Retry the last candidate that was rolled back
     #[command(before_help = retry::EXAMPLES, after_help = commit::HELP)]
-    Retry(commit::CommitArgs),
+    Retry(retry::RetryCommand),
     /// Suspend reconciliation of an agent, so that Serin does not undo kubectl changes
     #[command(before_help = suspend::EXAMPLES)]
     Suspend(suspend::SuspendArgs),
@@ -141,7 +141,7 @@ impl Command {
             Self::Resume(args) => resume::run(&args, &given, environment),
             Self::Promote(args) => args.run(&given, environment),
             Self::Abort(args) => args.run(&given, environment),
-            Self::Retry(args) => retry::run(&args, &given, environment),
+            Self::Retry(args) => args.run(&given, environment),
             Self::Suspend(args) => suspend::suspend(&args, &given, environment),
             Self::Unsuspend(args) => suspend::unsuspend(&args, &given, environment),
             Self::Pack(args) => pack::run(&args, &given, environment),

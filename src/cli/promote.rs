@@ -39,7 +39,8 @@ pub(crate) struct PromoteArgs {
 
 impl PromoteArgs {
     pub(super) fn run(&self, given: &GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
-        let command = SteeringCommand::new(if self.after_tests { plan_after_tests } else { plan });
+        let command =
+            if self.after_tests { SteeringCommand::new(&plan_after_tests) } else { SteeringCommand::new(&plan) };
         commit::run(
             &self.common,
             given,
@@ -49,7 +50,7 @@ impl PromoteArgs {
     }
 }
 
-fn plan_after_tests(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
+pub(super) fn plan_after_tests(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
     let (key, candidate) = (&agent.key, promotable_candidate(agent)?);
     if test_steps(&commit::steps(&agent.with_settings())).is_empty() {
         return Err(
@@ -67,7 +68,16 @@ fn plan_after_tests(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
         "{candidate} is promoted as soon as its analyses at weight 0 have passed, and the other steps are skipped"
     );
     let notes = Vec::from_iter(agent.newer_commit_note());
-    Ok(PlannedCommit { edit, content: None, effect, during_freeze: DuringFreeze::Waits, notes, hint: None })
+    Ok(PlannedCommit {
+        edit,
+        content: None,
+        reason: None,
+        undone: None,
+        effect,
+        during_freeze: DuringFreeze::Waits,
+        notes,
+        hint: None,
+    })
 }
 
 fn promotable_candidate(agent: &AgentInGit) -> Result<String, Failure> {
@@ -98,7 +108,7 @@ fn rollout_in_progress(agent: &AgentInGit) -> Result<&RolloutId, Failure> {
         .ok_or_else(|| nothing_to_do(&format!("{key} has no rollout in progress")).hint(&hint))
 }
 
-fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
+pub(super) fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
     let candidate = promotable_candidate(agent)?;
     let edit = if agent.rolls_out_edits() { promote_edit(agent, &candidate)? } else { agent.edit(by_hand::promote)? };
     let effect = match (&agent.status, agent.rollout()) {
@@ -117,7 +127,16 @@ fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
     let is_paused =
         step.is_some_and(|step| commit::step(&agent.with_settings(), step) == Some(Step::Pause(Pause::Indefinite)));
     let hint = is_paused.then_some("to end only the pause, and continue with the next step, run serin resume");
-    Ok(PlannedCommit { edit, content: None, effect, during_freeze: DuringFreeze::GoesOn, notes: notes(agent), hint })
+    Ok(PlannedCommit {
+        edit,
+        content: None,
+        reason: None,
+        undone: None,
+        effect,
+        during_freeze: DuringFreeze::GoesOn,
+        notes: notes(agent),
+        hint,
+    })
 }
 
 /// What speaks against the promotion.

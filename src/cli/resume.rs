@@ -28,10 +28,10 @@ const COMPARISON_NOTE: &str = "if the background analysis compares with stable, 
 /// # Errors
 /// If the rollout is not paused, or the commit cannot be made or pushed.
 pub fn run(args: &CommitArgs, given: &GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
-    commit::run(args, given, environment, &SteeringCommand::new(plan))
+    commit::run(args, given, environment, &SteeringCommand::new(&plan))
 }
 
-fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
+pub(super) fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
     let (key, candidate, steps) = (&agent.key, agent.candidate()?, commit::steps(&agent.with_settings()));
     let status = agent.status.as_ref().map_err(|failure| Failure::message(failure.status(), failure.text()))?;
     let Some(rollout) = &status.rollout else {
@@ -67,7 +67,16 @@ fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
     let ends_stable = steps.get(number) == Some(&Step::SetWeight(Weight::FULL));
     let notes = [(ends_stable, COMPARISON_NOTE), (!has_checks, BACKGROUND_NOTE)].into_iter();
     let notes = notes.filter(|(applies, _)| is_watched && *applies).map(|(_, note)| note.to_owned()).collect();
-    Ok(PlannedCommit { edit, content: None, effect, during_freeze: DuringFreeze::Waits, notes, hint })
+    Ok(PlannedCommit {
+        edit,
+        content: None,
+        reason: None,
+        undone: None,
+        effect,
+        during_freeze: DuringFreeze::Waits,
+        notes,
+        hint,
+    })
 }
 
 /// What holds the rollout besides its pause, as the words after "waits for". A freeze is named by

@@ -1,7 +1,9 @@
 //! `serin retry`: tries a candidate again that was rolled back.
 
 use crate::api::Version;
+use crate::api::names::ACCEPT_ANNOTATION;
 use crate::api::version::content::VersionContent;
+use crate::api::waiver::Waiver;
 use crate::api::workload::VersionSource;
 use crate::cli::commit;
 use crate::cli::commit::{AgentInGit, CommitArgs, DuringFreeze, PlannedCommit, SteeringCommand, nothing_to_do};
@@ -9,30 +11,64 @@ use crate::cli::common::clone::{CloneDepth, not_ready};
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::decision::by_hand::{self, ManualEdit, RemovedCandidate};
 use crate::decision::content::ContentReturn;
+use crate::ids::{AgentKey, RolloutId};
 use crate::object::Object;
 use crate::report::RolloutOutcome;
+use crate::rollout::state::candidates::RejectedCandidate;
 use crate::settings::{Environment, GivenSettings};
+use crate::text::{inert, one_line};
 
 pub(crate) const EXAMPLES: &str = "\
-Example:
-  serin retry shop/bot   restart the version that was rolled back";
+Examples:
+  serin retry shop/bot                                 restart the version that was rolled back
+  serin retry shop/bot --accept 'refunds take 7 days'  the same, without the tests that it failed";
+
+/// The released [`CommitArgs`], and later flags.
+#[derive(Debug, clap::Args)]
+pub(crate) struct RetryCommand {
+    #[command(flatten)]
+    common: CommitArgs,
+    /// Waive the cases and the comparison that this version failed, and say why. Required cases and
+    /// all other tests and steps still apply
+    #[arg(long, value_name = "REASON", value_parser = parse_reason)]
+    accept: Option<String>,
+}
+
+/// The manifest has the reason in one line.
+const MAX_REASON: usize = 500;
+
+fn parse_reason(text: &str) -> Result<String, String> {
+    match one_line(text) {
+        reason if reason.is_empty() || reason == "REASON" => Err("say why the change is intended".to_owned()),
+        reason if reason.chars().count() > MAX_REASON => Err(format!("must have at most {MAX_REASON} characters")),
+        reason => Ok(reason),
+    }
+}
+
+impl RetryCommand {
+    pub(super) fn run(&self, given: &GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
+        let Some(reason) = &self.accept else { return run(&self.common, given, environment) };
+        let plan = |agent: &AgentInGit| plan_acceptance(agent, reason);
+        let command = SteeringCommand { depth: CloneDepth::All, ..SteeringCommand::new(&plan) };
+        commit::run(&self.common, given, environment, &command)
+    }
+}
 
 /// Commits the candidate that was removed last.
 ///
 /// # Errors
 /// If there is none, or the commit cannot be made or pushed.
 pub fn run(args: &CommitArgs, given: &GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
-    commit::run(args, given, environment, &SteeringCommand { depth: CloneDepth::All, ..SteeringCommand::new(plan) })
+    commit::run(args, given, environment, &SteeringCommand { depth: CloneDepth::All, ..SteeringCommand::new(&plan) })
 }
 
-fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
+pub(super) fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
     let key = &agent.key;
-    let in_git = agent.candidate().ok().map(|candidate| retry_in_place(agent, &candidate)).transpose()?;
+    let has_new_revert = agent.revert.as_ref().is_some_and(|revert| revert.is_unrecorded);
+    let candidate = agent.candidate().ok().filter(|_| !has_new_revert);
+    let in_git = candidate.map(|candidate| retry_in_place(agent, &candidate)).transpose()?;
     if in_git.is_none() && VersionSource::of(&agent.manifest) == VersionSource::Cluster {
-        let why = format!("{key} follows a Deployment, and has no rejected version to retry");
-        return Err(
-            nothing_to_do(&why).hint("run git revert on the commit of the rollback; that starts the version again")
-        );
+        return plan_after_revert(agent);
     }
     let content = removed_version(agent).filter(|_| in_git.is_none());
     let retried_content = content
@@ -53,14 +89,121 @@ fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
     };
     // Otherwise Serin could fetch the removal and the retry together, and see no change.
     if agent.rollout().is_some() {
-        let hint = "run the command again when serin status shows no rollout";
-        return Err(not_ready(format!("{key} is not rolled back yet")).hint(hint));
+        return Err(not_rolled_back(key));
     }
     let (candidate, steps) = (&edit.candidate, commit::steps(&edit.agent));
     let first = steps.first().map(|step| format!(": {step}")).unwrap_or_default();
     let effect = format!("a new rollout of {candidate} starts at step 1 of {}{first}", steps.len());
     let notes = notes(agent, &edit.agent, retried_content);
-    Ok(PlannedCommit { edit, content, effect, during_freeze: DuringFreeze::Waits, notes, hint: None })
+    Ok(PlannedCommit {
+        edit,
+        content,
+        reason: None,
+        undone: None,
+        effect,
+        during_freeze: DuringFreeze::Waits,
+        notes,
+        hint: None,
+    })
+}
+
+/// Undoes the revert of a followed Deployment.
+fn plan_after_revert(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
+    let key = &agent.key;
+    let status = agent.status.as_ref().ok();
+    let Some(rejected) = status.and_then(|status| status.last_rejection()) else {
+        let why = format!("{key} follows a Deployment, and has no rejected version to retry");
+        return Err(
+            nothing_to_do(&why).hint("run git revert on the commit of the rollback; that starts the version again")
+        );
+    };
+    if agent.rollout().is_some() {
+        return Err(not_rolled_back(key));
+    }
+    let edit = by_hand::retry_rejected(key, &agent.manifest, &rejected.candidate.title, &rejected.rollout).ok_or_else(
+        || nothing_to_do(&format!("{key} is already retried in git, and starts when your tool deploys that")),
+    )?;
+    let undone = agent.revert.as_ref().map(|revert| revert.commit.clone());
+    Ok(PlannedCommit {
+        edit: if undone.is_some() { with_subject(edit, rejected) } else { edit },
+        content: None,
+        effect: format!("{} starts again at step 1, once your tool has deployed it", rejected.candidate.name()),
+        during_freeze: DuringFreeze::Waits,
+        notes: Vec::new(),
+        hint: undone
+            .is_none()
+            .then_some("unless you have put the version back already, run git revert on the commit of its rollback"),
+        reason: None,
+        undone,
+    })
+}
+
+/// The commit names the release that it deploys, so it repeats the subject of the first one.
+fn with_subject(edit: ManualEdit, rejected: &RejectedCandidate) -> ManualEdit {
+    let Some(commit) = &rejected.candidate.commit else { return edit };
+    ManualEdit { subject: format!("retry: {}", commit.subject.trim_start_matches("retry: ")), ..edit }
+}
+
+fn not_rolled_back(agent: &AgentKey) -> Failure {
+    not_ready(format!("{agent} is not rolled back yet"))
+        .hint("run the command again when serin status shows no rollout")
+}
+
+/// A retry that also waives the tests that the version has failed.
+pub(super) fn plan_acceptance(agent: &AgentInGit, reason: &str) -> Result<PlannedCommit, Failure> {
+    let key = &agent.key;
+    let status = agent.status.as_ref().map_err(|failure| Failure::message(failure.status(), failure.text()))?;
+    let rejected = status.last_rejection().ok_or_else(|| {
+        nothing_to_do(&format!("the last version of {key} was not rejected, so there is nothing to accept"))
+            .hint(&format!("`serin status {key}` shows where it stands"))
+    })?;
+    if rejected.waivable().is_empty() {
+        return Err(not_ready(format!("cannot accept the rejection of {}", rejected.candidate.name()))
+            .hint(
+                "only wrong answers and a lost comparison can be waived, and not a required case, a missing answer, \
+                   a metric of live traffic or failing pods",
+            )
+            .hint(&format!("`serin status {key}` shows the cause, and what to do")));
+    }
+    let mut planned = plan(agent)?;
+    let is_followed = VersionSource::of(&agent.manifest) == VersionSource::Cluster;
+    let content = planned.content.as_ref().and_then(|versions| versions.to.content()).or(agent.content.as_ref());
+    if !is_followed && is_other_version(agent, &planned.edit.agent, content.cloned(), &rejected.rollout) {
+        return Err(not_ready(format!("git has had another version since {} was rejected", rejected.candidate.name()))
+            .hint("push that version again; if it is rejected again, run this command again"));
+    }
+    let waiver = Waiver {
+        reason: reason.to_owned(),
+        version: rejected.candidate.digest.clone(),
+        tests: rejected.waivable().to_vec(),
+    };
+    planned.edit.agent.set(&["metadata", "annotations", ACCEPT_ANNOTATION], waiver.to_annotation());
+    planned.notes = Vec::from_iter(waiver.tests.iter().map(|tests| format!("{}: waives {tests}", tests.metric)));
+    let waived = Vec::from_iter(waiver.tests.iter().map(ToString::to_string)).join(", and ");
+    planned.reason = Some(format!("Accepted: {}. This waives {}.", reason.trim_end_matches('.'), inert(&waived)));
+    if agent.revert.as_ref().is_some_and(|revert| revert.has_later_change) {
+        let warning =
+            "a later commit has changed the app; if that makes another version, the waiver does not apply to it";
+        planned.notes.push(warning.to_owned());
+    }
+    if waiver.tests.iter().any(|tests| !tests.cases.is_empty()) {
+        planned
+            .notes
+            .push("this applies to one version; update these cases, so that they test the new behavior".to_owned());
+    }
+    Ok(planned)
+}
+
+/// Whether a `retried` manifest with this `content` lacks the version of a `rollout`.
+fn is_other_version(
+    agent: &AgentInGit,
+    retried: &Object,
+    content: Option<VersionContent>,
+    rollout: &RolloutId,
+) -> bool {
+    let spec = Version::as_rolled_out(retried.spec(), agent.on_edit()).with_content(content);
+    let digest = spec.with_candidate_of(retried).unwrap_or(spec).known_digest(&agent.key.namespace);
+    digest.is_some_and(|digest| rollout.is_of_other_than(&digest))
 }
 
 /// The edit for a candidate that git still has, because its rollback was not committed.
@@ -79,10 +222,7 @@ fn retry_in_place(agent: &AgentInGit, candidate: &str) -> Result<ManualEdit, Fai
 fn notes(agent: &AgentInGit, retried: &Object, content: Option<VersionContent>) -> Vec<String> {
     let last = agent.status.as_ref().ok().and_then(|status| status.last_outcome.as_ref());
     let reason = last.and_then(|last| Some((last, last.reason.as_ref()?)));
-
-    let spec = Version::as_rolled_out(retried.spec(), agent.on_edit()).with_content(content);
-    let digest = spec.with_candidate_of(retried).unwrap_or(spec).known_digest(&agent.key.namespace);
-    let note = reason.map(|(last, reason)| match digest.is_some_and(|digest| last.rollout.is_of_other_than(&digest)) {
+    let note = reason.map(|(last, reason)| match is_other_version(agent, retried, content, &last.rollout) {
         false => format!("its last rollout was rolled back: {reason}"),
         true => format!(
             "the last rollback was of {} ({reason}); to retry that one, run git revert on the commit of its rollback",
@@ -121,7 +261,6 @@ mod tests {
 
     use super::*;
     use crate::cli::commit::tests::{agent, agent_at, edited_agent, effect};
-    use crate::ids::RolloutId;
 
     fn after(earlier: &[Object]) -> AgentInGit {
         let mut agent = AgentInGit { earlier: earlier.to_vec(), ..agent("") };

@@ -22,6 +22,7 @@ use crate::git::working_tree::WorkingTree;
 use crate::ids::TreePath;
 use crate::rollout::beyond_limit;
 use crate::settings::{Environment, SourceOptions};
+use crate::simulation::StateObserver;
 use crate::simulation::scenario::is_scenario;
 use crate::simulation::scenario_file::Scenario;
 use crate::text::{counted, without_controls};
@@ -110,7 +111,7 @@ pub fn run(args: &TestArgs, environment: &Environment) -> Result<ExitStatus, Fai
 
 /// Runs a scenario and compares its timeline with the expected one. With `update`, writes it.
 fn test(place: &Path, text: &str, update: bool) -> Result<(), TestFailure> {
-    let timeline = timeline(place, text).map_err(TestFailure::Invalid)?;
+    let timeline = timeline(place, text, None).map_err(TestFailure::Invalid)?;
     let expected_in = place.with_extension("timeline");
     if expected_in.is_symlink() {
         return Err(TestFailure::Invalid(format!("{} is a symbolic link", expected_in.display())));
@@ -139,7 +140,7 @@ fn in_current_words(timeline: &str) -> String {
 }
 
 /// Runs the scenario in the file `place`.
-fn timeline(place: &Path, text: &str) -> Result<String, String> {
+pub(super) fn timeline(place: &Path, text: &str, observer: Option<StateObserver>) -> Result<String, String> {
     let scenario = Scenario::parse(text).map_err(|error| error.to_string())?;
     let directory = place.parent().unwrap_or(place).join(&scenario.manifests);
     let root = directory.canonicalize().map_err(|error| format!("{}: {error}", directory.display()))?;
@@ -168,7 +169,7 @@ fn timeline(place: &Path, text: &str) -> Result<String, String> {
         let builds = || loaded.overlay.iter().map(|overlay| &overlay.build);
         builds().find_map(|build| build.failure.as_ref()).map_or(Ok(()), |failure| Err(failure.render()))?;
         let files = builds().flat_map(|build| build.inputs()).map(|(path, text)| (path.clone(), text.to_vec()));
-        return scenario.run_in(&options.root, files.collect()).map_err(|error| error.to_string());
+        return scenario.run_in(&options.root, files.collect(), observer).map_err(|error| error.to_string());
     }
     let files = manifests_below(&root).map_err(|failure| failure.text().to_owned())?;
     let manifest = |place: PathBuf| {
@@ -178,7 +179,7 @@ fn timeline(place: &Path, text: &str) -> Result<String, String> {
             .map_err(|error| format!("{}: {error}", place.display()))
     };
     let manifests = files.into_values().map(manifest).collect::<Result<_, _>>()?;
-    scenario.run_in(&TreePath::new(""), manifests).map_err(|error| error.to_string())
+    scenario.run_in(&TreePath::new(""), manifests, observer).map_err(|error| error.to_string())
 }
 
 fn render_text(tested: &[Tested], paint: Paint) -> String {

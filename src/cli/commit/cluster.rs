@@ -4,12 +4,12 @@
 //! else has no effect on its rollouts.
 
 use crate::cli::common::clone::{CloneDepth, UserClone, not_ready};
-use crate::cli::common::source::is_same_repository;
 use crate::cli::common::status_branches::{ClusterRecords, named_branch, status_patterns};
 use crate::cli::exit::{ExitStatus, Failure, not_found};
 use crate::cli::output::print_note;
 use crate::cli::status::{AgentInCluster, live_agent, status_on_branch};
 use crate::clock::{Clock, SystemClock};
+use crate::git::is_same_repository;
 use crate::ids::{AgentKey, BranchName, ClusterName, CommitSha, TreePath};
 use crate::report::applied::SourceRecord;
 use crate::report::status::AgentStatus;

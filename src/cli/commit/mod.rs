@@ -7,6 +7,7 @@ mod cluster;
 mod current_rollout;
 mod manifest;
 mod request;
+mod undo;
 mod waiting;
 #[cfg(test)]
 pub(super) mod tests;
@@ -24,6 +25,7 @@ use crate::api::{AgentRuntime, Step};
 use crate::cli::commit::current_rollout::has_unrecorded_commit;
 use crate::cli::commit::manifest::AgentManifest;
 use crate::cli::commit::request::HostOfClone;
+use crate::cli::commit::undo::{FoundRevert, cannot_undo, files_before, find_revert};
 use crate::cli::commit::waiting::{RolloutWait, hint_if_slow};
 use crate::cli::common::clone::{CloneDepth, FileContents, PushOutcome, UserClone, not_ready};
 use crate::cli::common::connect::repository_failure;
@@ -66,7 +68,7 @@ By default, Serin fetches once a minute. To wait for the result, run serin wait.
 
 The commit changes the agent's manifest. A rollback also restores edited and deleted objects.
 For a followed Deployment, abort only annotates the manifest, and Serin commits the revert.
-After that revert, retry does not apply: run git revert on Serin's commit instead.
+After that revert, retry undoes it, as git revert would.
 The command runs your git binary, so your git configuration, keys and hooks apply.";
 
 /// How often a commit is made again after somebody else has pushed first.
@@ -146,6 +148,8 @@ pub(crate) struct AgentInGit {
     /// Whether the branch has a commit to `revertPaths` that Serin has not recorded. Only commands
     /// that wait for a rollout look for one.
     pub(crate) has_unrecorded_commit: bool,
+    /// Only commands with [`CloneDepth::All`] look for it.
+    pub(crate) revert: Option<FoundRevert>,
 }
 
 impl AgentInGit {
@@ -262,6 +266,10 @@ pub(crate) struct PlannedCommit {
     pub(crate) edit: ManualEdit,
     /// The version whose content the objects of the agent get.
     pub(crate) content: Option<ContentReturn>,
+    /// What its message says after the subject.
+    pub(crate) reason: Option<String>,
+    /// An earlier commit that it undoes.
+    pub(crate) undone: Option<CommitSha>,
     /// What happens to traffic when Serin fetches the commit, as the end of a sentence.
     pub(crate) effect: String,
     /// Whether the effect waits for the end of a freeze.
@@ -290,9 +298,11 @@ pub(crate) fn nothing_to_do(why: &str) -> Failure {
     not_found(why)
 }
 
+type CommitPlanner<'a> = &'a dyn Fn(&AgentInGit) -> Result<PlannedCommit, Failure>;
+
 /// What is particular to a command.
 pub(crate) struct SteeringCommand<'a> {
-    pub(crate) plan: fn(&AgentInGit) -> Result<PlannedCommit, Failure>,
+    pub(crate) plan: CommitPlanner<'a>,
     pub(crate) depth: CloneDepth,
     /// Whether it waits until Serin has started the rollout of the newest commit.
     pub(crate) awaits_rollout: bool,
@@ -300,8 +310,8 @@ pub(crate) struct SteeringCommand<'a> {
     pub(crate) without_git: Option<&'a str>,
 }
 
-impl SteeringCommand<'_> {
-    pub(crate) fn new(plan: fn(&AgentInGit) -> Result<PlannedCommit, Failure>) -> Self {
+impl<'a> SteeringCommand<'a> {
+    pub(crate) fn new(plan: CommitPlanner<'a>) -> Self {
         Self { plan, depth: CloneDepth::Tip, awaits_rollout: false, without_git: None }
     }
 }
@@ -341,7 +351,11 @@ pub(crate) fn run(
                 freeze: cluster.freeze.clone(),
                 last_change: clone.last_change(&tip, &manifest.file_in_git()),
                 has_unrecorded_commit: false,
+                revert: None,
             };
+            if depth == CloneDepth::All {
+                agent.revert = find_revert(&agent, &clone, &tip, &manifest.file_in_git());
+            }
             agent.has_unrecorded_commit = awaits_rollout && has_unrecorded_commit(&agent, &clone, &tip);
             let as_written = agent.with_settings();
             let state = agent.status.as_mut().ok().and_then(|status| status.state.as_deref_mut());
@@ -358,7 +372,11 @@ pub(crate) fn run(
             return Err(not_ready(format!("a policy refuses the new manifest: {why}")));
         }
         planned.edit.annotate(SystemClock.now(), agent.progress().as_ref());
-        let message = agent.commit_message(&planned.edit, args.commit.message.as_deref());
+        let undone = planned.undone.as_ref().map(|commit| format!("This reverts commit {commit}."));
+        let reasons =
+            Vec::from_iter([planned.reason.clone(), args.commit.message.clone(), undone].into_iter().flatten());
+        let message =
+            agent.commit_message(&planned.edit, Some(reasons.join(" ")).filter(|all| !all.is_empty()).as_deref());
         let others = manifest.other_objects(&clone, &planned).await?;
         planned.notes.extend_from_slice(&others.notes);
         if let (ManualOutcome::RolledBack, Ok(status)) = (&planned.edit.outcome, &agent.status) {
@@ -371,13 +389,22 @@ pub(crate) fn run(
     })?;
     drop(slow_fetch);
     let in_overlay = runtime.block_on(manifest.edit_overlay(&planned.edit, &others))?;
-    let edit =
-        |before: &FileContents| in_overlay.clone().map_or_else(|| manifest.edit(before, &planned.edit, &others), Ok);
+    let restored =
+        planned.undone.as_ref().map(|commit| files_before(&clone, commit, &tip)).transpose()?.unwrap_or_default();
+    let edit = |before: &FileContents| {
+        let mut files = restored.clone();
+        let edited = in_overlay.clone().map_or_else(|| manifest.edit(before, &planned.edit, &others), Ok)?;
+        files.extend(edited.into_iter().filter(|(path, _)| !restored.contains_key(path)));
+        Ok(files)
+    };
     let paths: BTreeSet<&TreePath> = match &in_overlay {
         Some(files) => files.keys().collect(),
         None => others.files().chain([&manifest.path]).collect(),
     };
-    let paths: Vec<TreePath> = paths.into_iter().cloned().collect();
+    if let Some((commit, path)) = planned.undone.as_ref().zip(paths.iter().find(|path| restored.contains_key(**path))) {
+        return Err(cannot_undo(commit, &format!("it also changes {path}")));
+    }
+    let paths: Vec<TreePath> = paths.into_iter().chain(restored.keys()).cloned().collect();
     let check_unchanged = || paths.iter().try_for_each(|path| clone.check_unchanged(path));
     check_unchanged()?;
     let before = runtime.block_on(manifest.contents_of(&paths))?;

@@ -51,6 +51,7 @@ pub(crate) fn agent(candidate: &str) -> AgentInGit {
         freeze: None,
         last_change: None,
         has_unrecorded_commit: false,
+        revert: None,
     }
 }
 

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use crate::api::analysis::provider_text::parse_url;
-use crate::api::workload::{STABLE_SUFFIX, Workload, pod_source, service_name};
+use crate::api::workload::{STABLE_SUFFIX, Workload, pod_source, service_hosts, service_name};
 use crate::cli::common::connect::cluster_failure;
 use crate::cli::exit::{ExitStatus, Failure, not_found};
 use crate::cluster::ClusterReader as _;
@@ -21,16 +21,18 @@ pub(crate) const FORWARDING_RIGHTS: [(&str, &str); 3] =
 pub(crate) struct AppPod {
     pub(crate) name: String,
     pub(crate) server: AgentServer,
+    pub(crate) object: Arc<Object>,
 }
 
 impl AppPod {
-    pub(crate) fn new(cluster: &ApiServer, pod: &Object, port: u64) -> Option<Self> {
+    pub(crate) fn new(cluster: &ApiServer, agent: &Object, pod: &Object, port: u64) -> Option<Self> {
         let port = u16::try_from(port).ok()?;
         // The app gets the same `Host` header as in a rollout.
         let address = SocketAddr::new(pod.text("/status/podIP")?.parse().ok()?, port);
         let forwarded = ForwardedPort::for_user(Arc::new(cluster.clone()), pod, port);
         let server = AgentServer::new(parse_url(&format!("http://{address}")).ok()?, Some(forwarded));
-        Some(Self { name: pod.name().to_owned(), server })
+        let server = server.with_hosts(pod, &service_hosts(agent));
+        Some(Self { name: pod.name().to_owned(), server, object: Arc::new(pod.clone()) })
     }
 
     /// A pod that serves the users of an `agent`, which has its Deployment in `spec.workload`.
@@ -41,7 +43,7 @@ impl AppPod {
             let pod = serving_pod(agent.name(), &pods)?;
             let workload = pod_source(agent).template()?;
             let port = service.and_then(|service| live_port(&service, workload, pod)).or(workload.target_port())?;
-            Self::new(cluster, pod, port)
+            Self::new(cluster, agent, pod, port)
         };
         find().ok_or_else(|| not_found(format!("no ready pod of a Deployment \"{}\" found", agent.agent_key())))
     }

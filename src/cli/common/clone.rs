@@ -389,7 +389,7 @@ impl UserClone {
 }
 
 /// A path as an argument of git: the name of a file may contain `*`.
-fn literal(path: &TreePath) -> String {
+pub(crate) fn literal(path: &TreePath) -> String {
     format!(":(literal){path}")
 }
 

@@ -3,18 +3,16 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
-use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use url::Position;
 
-use crate::api::analysis::conversation::{ChatProtocol, ConversationQuery, JudgeApi, JudgeModel, Pricing};
-use crate::api::analysis::provider_text::parse_url;
+use crate::api::analysis::conversation::{JudgeApi, JudgeModel};
 use crate::cli::exit::{Failure, not_found, usage};
 use crate::encoding::text_of;
+use crate::manifest::workload::prompt::prompt_in_file;
 use crate::measure::Credentials;
-use crate::measure::conversation::{AgentEndpoint, AgentLogin, AgentServer, EndpointSettings, MAX_PROMPT_BYTES};
+use crate::measure::conversation::MAX_PROMPT_BYTES;
 use crate::object::{Kind, Object, ObjectKey};
 
 pub(crate) const JUDGE_KEY: &str = "SERIN_JUDGE_API_KEY";
@@ -62,64 +60,6 @@ impl CredentialVariables {
     }
 }
 
-/// Where a command reaches an agent.
-pub(crate) struct AgentAddress {
-    pub(crate) server: AgentServer,
-    /// Whether the URL has `ws` or `wss`.
-    is_socket: bool,
-}
-
-impl From<AgentServer> for AgentAddress {
-    fn from(server: AgentServer) -> Self {
-        Self { server, is_socket: false }
-    }
-}
-
-impl AgentAddress {
-    pub(crate) fn parse(url: &str) -> Result<Self, String> {
-        let of_socket = url.strip_prefix("ws").filter(|rest| rest.starts_with("://") || rest.starts_with("s://"));
-        let url = parse_url(&of_socket.map_or_else(|| url.to_owned(), |rest| format!("http{rest}")))?;
-        Ok(Self { server: AgentServer::new(url, None), is_socket: of_socket.is_some() })
-    }
-
-    /// The same address, for another login.
-    pub(crate) fn logged_out(&self) -> Self {
-        Self { server: self.server.logged_out(), ..*self }
-    }
-
-    /// The agent `name`. Settings that the URL does not have come from the template.
-    pub(crate) fn endpoint(
-        &self,
-        query: &ConversationQuery,
-        pricing: Option<Pricing>,
-        name: &str,
-        login: &Arc<AgentLogin>,
-    ) -> Result<AgentEndpoint, String> {
-        let mut server = self.server.clone();
-        let url = &mut server.url;
-        let path = url.path().trim_end_matches('/').to_owned();
-        let mut protocol = match query.protocol.clone() {
-            _ if self.is_socket => ChatProtocol::WebSocket,
-            Some(protocol) => protocol,
-            None if path.ends_with("/ws") => ChatProtocol::WebSocket,
-            None if path.contains("/functions/") => ChatProtocol::Rest,
-            None => ChatProtocol::OpenAi,
-        };
-        if path.is_empty() {
-            *url = url
-                .join(&query.path.clone().unwrap_or_else(|| protocol.usual_path(name)))
-                .ok()
-                .filter(|it| it.origin() == url.origin())
-                .ok_or("the template has an invalid `path`")?;
-        } else if path.ends_with("/v1") && matches!(protocol, ChatProtocol::OpenAi | ChatProtocol::OpenAiStream) {
-            url.set_path(&format!("{path}/chat/completions"));
-        } else if let ChatProtocol::Http(api) = &mut protocol {
-            url[Position::BeforePath..Position::AfterQuery].clone_into(&mut api.turn.path);
-        }
-        AgentEndpoint::at(server, EndpointSettings::new(query, protocol, name, Arc::clone(login)).with_pricing(pricing))
-    }
-}
-
 /// The judge of a `provider`, with the overrides of `--judge-url` and `--judge-model`.
 pub(crate) fn judge_model(
     provider: Option<&Object>,
@@ -164,8 +104,9 @@ pub(crate) fn secret(value: Option<String>) -> Option<String> {
 /// Reads the file of `--prompt`.
 pub(crate) fn read_prompt(file: &Path) -> Result<String, Failure> {
     let text = text_of(fs::read(file)).map_err(|why| not_found(format!("cannot read {}: {why}", file.display())))?;
-    if text.trim().len() > MAX_PROMPT_BYTES {
+    let text = prompt_in_file(&file.to_string_lossy(), &text);
+    if text.len() > MAX_PROMPT_BYTES {
         return Err(invalid("--prompt", &format!("the prompt is larger than {} KiB", MAX_PROMPT_BYTES / 1024)));
     }
-    Ok(text.trim().to_owned())
+    Ok(text)
 }

@@ -1,10 +1,7 @@
 //! Which source of the settings a command works on.
 
-use std::path::Path;
-
 use crate::api::names::ON_EDIT_ANNOTATION;
 use crate::cli::exit::{Failure, usage};
-use crate::git::RepoAddress;
 use crate::ids::AgentKey;
 use crate::manifest::{Desired, OnEdit};
 use crate::settings::parse_source_name;
@@ -58,11 +55,4 @@ pub(crate) fn on_edit_note(desired: &Desired, live: impl Fn(&AgentKey) -> Option
     let (value, agent) =
         agents.find_map(|agent| Some((live(&agent).filter(|it| *it != OnEdit::Apply)?.as_str(), agent)))?;
     Some(format!("a setting of the source rolls out edits of {agent}; to see that, add --on-edit {value} or --config"))
-}
-
-/// Whether two addresses can name the same repository. A repository may have one address for https
-/// and one for ssh.
-pub(crate) fn is_same_repository(a: &str, b: &str) -> bool {
-    let [a, b] = [a, b].map(|address| RepoAddress::parse(address, Path::new("/")));
-    matches!((a, b), (Ok(a), Ok(b)) if a.has_path_of(&b))
 }

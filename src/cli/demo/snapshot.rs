@@ -2,12 +2,14 @@
 
 use jiff::Timestamp;
 
+use crate::api::names::{VERSION_ANNOTATION, candidate_deployment};
 use crate::api::version::Edit;
 use crate::cli::common::paint::Paint;
-use crate::cli::common::rollout_row::{RolloutRow, STEP_WIDTH, message_of, view_of};
+use crate::cli::common::rollout_row::{RolloutRow, STEP_WIDTH, VersionPods, message_of, view_of};
 use crate::cluster::simulated::SimulatedCluster;
-use crate::ids::AgentKey;
-use crate::object::ObjectKey;
+use crate::ids::{AgentKey, CommitSha};
+use crate::object::{Kind, ObjectKey};
+use crate::rollout::state::recorded::RolloutState;
 
 /// The agent at one moment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -27,7 +29,17 @@ pub(super) struct AgentSnapshot {
 impl AgentSnapshot {
     pub(super) fn read(cluster: &SimulatedCluster, agent: &AgentKey, now: Timestamp, paint: Paint) -> Self {
         let Some(view) = view_of(cluster, agent, now) else { return Self::default() };
-        let row = RolloutRow::new(cluster, &view);
+        let mut row = RolloutRow::new(cluster, &view);
+        // All versions of the demo have the same image.
+        let recorded = cluster.live(&ObjectKey::agent_rollout(agent));
+        let state = cluster.live(&ObjectKey::agent(agent)).map(|live| RolloutState::read(&live, recorded.as_deref()));
+        let name = |pods: &mut VersionPods, deployment: &str| {
+            if let Some(commit) = state.as_ref().and_then(|state| commit_of(cluster, agent, deployment, state)) {
+                pods.version = format!("{:.7}", commit.as_str());
+            }
+        };
+        name(&mut row.stable, &cluster.stable_name(agent));
+        name(&mut row.candidate, &candidate_deployment(&agent.name));
         Self {
             is_active: view.status.rollout.is_some(),
             has_edit: cluster.live(&ObjectKey::agent(agent)).is_some_and(|live| Edit::of(&live).is_some()),
@@ -37,4 +49,17 @@ impl AgentSnapshot {
             message: message_of(cluster, agent),
         }
     }
+}
+
+/// The commit of the edit that a Deployment runs. `None`: it runs the first version.
+fn commit_of(
+    cluster: &SimulatedCluster,
+    agent: &AgentKey,
+    deployment: &str,
+    state: &RolloutState,
+) -> Option<CommitSha> {
+    let live = cluster.live(&ObjectKey::new(Kind::DEPLOYMENT, &agent.namespace, deployment))?;
+    let digest = live.annotation(VERSION_ANNOTATION)?;
+    let candidate = state.candidates().map(|(_, candidate)| candidate).find(|it| it.digest.as_str() == digest)?;
+    Some(candidate.commit.as_ref()?.hash.clone())
 }

@@ -7,8 +7,9 @@ use indicatif::ProgressBar;
 use parking_lot::Mutex;
 use tokio::time::sleep;
 
+use super::case_report::CaseReport;
 use super::pairwise::PairwiseReport;
-use super::report::{CaseReport, MetricReport};
+use super::report::MetricReport;
 use super::suite::{run_id, show_progress, warn};
 use super::template::MetricTests;
 use crate::api::analysis::Metric;

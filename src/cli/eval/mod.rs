@@ -4,9 +4,10 @@
 //! |---|---|
 //! | `template`, `suite` | finds the tests, and runs them |
 //! | `confirmed` | runs a metric with `confirm` |
-//! | `report`, `pairwise` | the output |
+//! | `report`, `case_report`, `pairwise` | the output |
 //! | `rendered`, `trial_plan`, `trial_pod` | `--rendered` and its temporary pod |
 
+mod case_report;
 mod confirmed;
 mod pairwise;
 mod rendered;
@@ -21,11 +22,13 @@ use std::path::{Path, PathBuf};
 use clap::ValueEnum;
 
 use crate::cli::common::connect::connection;
-use crate::cli::common::conversations::{AgentAddress, invalid, read_prompt};
+use crate::cli::common::conversations::{invalid, read_prompt};
 use crate::cli::common::runtime::single_thread_runtime;
 use crate::cli::exit::{ExitStatus, Failure};
+use crate::measure::conversation::AgentAddress;
 use crate::settings::{Environment, GivenSettings, setting_flags};
 
+use report::EvalReport;
 use suite::{EvalSecrets, Suite};
 use template::{LocalTemplate, TestScope};
 
@@ -33,7 +36,7 @@ pub(crate) const EXAMPLES: &str = "\
 Examples:
   helm template bot apps/bot -n shop | serin eval bot-smoke -n shop --rendered -
   serin eval smoke --url http://localhost:8080   find the template smoke under this directory
-  serin eval smoke.yaml --url ws://localhost:8080 -H 'x-user-id: me'
+  serin eval smoke.yaml --url ws://localhost:8080 -H 'x-user-id: me' --report report.html
   serin eval smoke --url http://localhost:8081 --baseline-url http://localhost:8080";
 
 pub(crate) const HELP: &str = "\
@@ -110,6 +113,9 @@ pub(crate) struct EvalCommand {
     /// File containing the baseline's prompt, for the judge of a pairwise comparison
     #[arg(long, value_name = "FILE")]
     prompt: Option<PathBuf>,
+    /// Also write an HTML report with the whole conversations of all cases
+    #[arg(long, value_name = "FILE")]
+    report: Option<PathBuf>,
 }
 
 impl EvalCommand {
@@ -119,11 +125,18 @@ impl EvalCommand {
 
     pub(super) fn run(&self, given: &GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
         let here = &environment.current_dir;
+        // The tests cost money, so a wrong path must not show only after them.
+        if let Some(file) = self.report.as_deref().map(|file| here.join(file))
+            && (file.is_dir() || !file.parent().is_some_and(Path::is_dir))
+        {
+            return Err(invalid("--report", "must be a file in an existing directory"));
+        }
         match &self.rendered {
             Some(file) => {
                 single_thread_runtime()?.block_on(rendered::run(self, file, here, &connection(given, environment)))
             }
-            None => run_at_urls(&self.common, self.stable_prompt(here)?, here, |name| std::env::var(name).ok()),
+            None => run_at_urls(&self.common, self.stable_prompt(here)?, here, |name| std::env::var(name).ok())?
+                .print(self.common.output, self.report.as_deref()),
         }
     }
 }
@@ -144,7 +157,7 @@ pub enum EvalFormat {
 /// # Errors
 /// If the flags or the tests are invalid. A case without an answer is no error.
 pub fn run(args: &EvalArgs, here: &Path, variable: impl Fn(&str) -> Option<String>) -> Result<ExitStatus, Failure> {
-    run_at_urls(args, None, here, variable)
+    run_at_urls(args, None, here, variable)?.print(args.output, None)
 }
 
 fn run_at_urls(
@@ -152,7 +165,7 @@ fn run_at_urls(
     stable_prompt: Option<String>,
     here: &Path,
     variable: impl Fn(&str) -> Option<String>,
-) -> Result<ExitStatus, Failure> {
+) -> Result<EvalReport, Failure> {
     let agent = AgentAddress::parse(&args.url).map_err(|why| invalid("--url", &why))?;
     let baseline = args.baseline_url.as_deref().map(AgentAddress::parse).transpose();
     let baseline = baseline.map_err(|why| invalid("--baseline-url", &why))?;
@@ -161,6 +174,6 @@ fn run_at_urls(
     single_thread_runtime()?.block_on(async {
         let suite =
             Suite::prepare(args, tests, stable_prompt, &EvalSecrets { variable: &variable, cluster: None }).await?;
-        suite.run(&agent, baseline.as_ref()).await?.print(args.output)
+        suite.run(&agent, baseline.as_ref()).await
     })
 }

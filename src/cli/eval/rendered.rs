@@ -1,5 +1,6 @@
 //! `serin eval --rendered`: tests a temporary pod of a rendered version against the running app.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, BufReader, IsTerminal as _};
 use std::path::Path;
@@ -24,8 +25,10 @@ use crate::cli::output::print_note;
 use crate::cluster::api_server::{ApiServer, Connection};
 use crate::cluster::{ClusterReader as _, if_served};
 use crate::manifest::workload::followed::used_by_pods;
+use crate::manifest::workload::prompt::{config_maps_of, prompts_of};
 use crate::object::{Kind, Object};
 use crate::reconcile::agent::neighbours::add_listed;
+use crate::setup::quality_gate::passages::untested_changes;
 use crate::text::some_of;
 
 /// Checked first, so that the command creates nothing that it cannot delete.
@@ -73,7 +76,11 @@ pub(super) async fn run(
     };
     let plan = &input.plan().map_err(|why| usage(format!("cannot start a second version: {why}")))?;
     let no_app = format!("the tests compare with the running app; check the namespace and {}", connection.describe());
-    AppPod::find(cluster, &plan.agent).await.map_err(|failure| failure.hint(&no_app))?;
+    let running = AppPod::find(cluster, &plan.agent).await.map_err(|failure| failure.hint(&no_app))?;
+    let rules = Vec::from_iter(tests.metrics.iter().flat_map(|it| &it.cases).filter_map(|case| case.rule.clone()));
+    for note in prompt_notes(cluster, &running.object, deployment, &rendered, &rules).await {
+        print_note(&format!("note: {note}"));
+    }
     let secrets = EvalSecrets { variable: &|name| std::env::var(name).ok(), cluster: Some(cluster) };
     let suite = Suite::prepare(args, tests, command.stable_prompt(here)?, &secrets).await?;
     confirm(command, plan, connection)?;
@@ -85,9 +92,43 @@ pub(super) async fn run(
         let stable = AppPod::find(cluster, &plan.agent).await?;
         print_note(&format!("testing pod {} (agent) against pod {} (baseline)", candidate.name, stable.name));
         let report = suite.run(&candidate.server.into(), Some(&stable.server.into())).await?;
-        report.with_differences().print(args.output)
+        report.with_differences().print(args.output, command.report.as_deref())
     })
     .await
+}
+
+/// Says which changes from the prompt of a running `pod` have no test with one of the `rules`.
+async fn prompt_notes(
+    cluster: &ApiServer,
+    pod: &Object,
+    deployment: &Object,
+    rendered: &[Arc<Object>],
+    rules: &[String],
+) -> Vec<String> {
+    let mut running = deployment.clone();
+    running.set(&["spec", "template", "spec"], pod.spec().clone());
+    let mut live = Vec::new();
+    let mut new = rendered.to_vec();
+    let mut keys = BTreeSet::from_iter(config_maps_of(&running));
+    keys.extend(config_maps_of(deployment));
+    for key in keys {
+        // A missing part of a prompt would look like a change.
+        let Ok(found) = cluster.get(&key).await else { return Vec::new() };
+        if !rendered.iter().any(|object| object.is_named_by(&key)) {
+            new.extend(found.clone());
+        }
+        live.extend(found);
+    }
+    let texts = |owner, objects| Vec::from_iter(prompts_of(owner, objects).into_iter().map(|(_, text)| text));
+    let before = texts(&running, &live);
+    if before.is_empty() && !rules.is_empty() {
+        return vec!["found no prompt in the running app, so a new rule without a test goes unnoticed".to_owned()];
+    }
+    let mut notes = untested_changes(&before, &texts(deployment, &new), rules);
+    if !notes.is_empty() {
+        notes.push("once an intended change is promoted, run `serin init` with a judge to update the tests".to_owned());
+    }
+    notes
 }
 
 /// Creates the pod, runs `work`, and deletes the pod, also after a signal.

@@ -7,20 +7,20 @@ use futures::{StreamExt as _, stream};
 use indicatif::{ProgressBar, ProgressStyle};
 
 use super::EvalArgs;
+use super::case_report::{CaseReport, check_stream_ends};
 use super::confirmed::ConfirmedEval;
 use super::pairwise::PairwiseReport;
-use super::report::{CaseReport, EvalReport, MetricReport, check_stream_ends};
+use super::report::{EvalReport, MetricReport};
 use super::template::{FoundTests, MetricTests};
 use crate::cli::common::connect::cluster_failure;
-use crate::cli::common::conversations::{
-    AgentAddress, CREDENTIALS_HINT, CredentialVariables, JUDGE_KEY, invalid, secret,
-};
+use crate::cli::common::conversations::{CREDENTIALS_HINT, CredentialVariables, JUDGE_KEY, invalid, secret};
 use crate::cli::exit::{ExitStatus, Failure, not_found, usage};
 use crate::cli::output::print_note;
 use crate::clock::{Clock as _, SystemClock};
 use crate::cluster::ClusterReader as _;
 use crate::cluster::api_server::ApiServer;
 use crate::ids::AgentKey;
+use crate::measure::conversation::AgentAddress;
 use crate::measure::conversation::{
     AgentLogin, CaseLog, CaseRounds, CaseRunner, Comparison, Judge, MissingEvidence, PairwiseTask, Respondent, TryKind,
     judge_key, refusal_warning,

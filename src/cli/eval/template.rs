@@ -14,7 +14,7 @@ use crate::api::analysis::rollout_analysis::ArgumentError;
 use crate::api::analysis::{Metric, RolloutAnalysis};
 use crate::api::references::references;
 use crate::cli::common::conversations::judge_model;
-use crate::cli::common::manifest_files::manifests_below;
+use crate::cli::common::manifest_files::readable_manifests_below;
 use crate::cli::common::rendered::read_rendered;
 use crate::cli::exit::{ExitStatus, Failure, not_found};
 use crate::cli::output::print_note;
@@ -172,9 +172,10 @@ impl ObjectsByFile {
     fn read<'a>(directories: impl Iterator<Item = &'a Path>) -> Result<Self, Failure> {
         let (rules, mut files) = (Rules::default(), BTreeMap::new());
         for directory in directories {
-            for (name, place) in manifests_below(directory)? {
-                let contents = read_file(&place, rules.max_file_bytes);
-                let contents = contents.map_err(|error| Failure::new(ExitStatus::NotFound, error))?.unwrap_or_default();
+            for (name, place) in readable_manifests_below(directory)? {
+                // It can belong to another program. A test that needs it reports what is missing.
+                let Ok(contents) = read_file(&place, rules.max_file_bytes) else { continue };
+                let contents = contents.unwrap_or_default();
                 let place = place.canonicalize().unwrap_or(place);
                 files.entry(place).or_insert_with(|| assemble([load_file(&name, &contents, &rules)]));
             }

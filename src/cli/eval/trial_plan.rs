@@ -8,9 +8,9 @@ use base64::engine::general_purpose::STANDARD;
 use jiff::SignedDuration;
 use serde_json::{Map, Value, json};
 
+use crate::api::inherited::prune_protection;
 use crate::api::names::{EVAL_LABEL, TRACK_LABEL, TRAFFIC_GATE, WORKLOAD_LABEL};
 use crate::api::neighbours::{Neighbours, TestTraffic};
-use crate::api::other_tools::prune_protection;
 use crate::api::references::read_by_pods;
 use crate::api::workload::{Workload, account_of, as_agent, pod_source, with_template_of};
 use crate::manifest::rules::Rules;
@@ -44,6 +44,8 @@ pub(super) struct TrialPlan {
     /// ConfigMap.
     pub(super) pod: Object,
     pub(super) copies: Vec<Object>,
+    /// The rendered object of each copy.
+    pub(super) originals: Vec<Object>,
     pub(super) port: u64,
     pub(super) start_limit: SignedDuration,
     pub(super) warnings: Vec<String>,
@@ -79,6 +81,7 @@ impl TrialInput<'_> {
         }
         Ok(TrialPlan {
             pod: self.pod(&name, &copies),
+            originals: copies.keys().filter_map(|key| find(self.rendered, key)).cloned().collect(),
             copies: copies.into_values().collect(),
             port: pod_source(&agent).template().and_then(Workload::target_port).unwrap_or_default(),
             start_limit: SignedDuration::from_secs(

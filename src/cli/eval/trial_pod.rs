@@ -6,6 +6,7 @@ use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use super::trial_plan::{LIFETIME, TrialPlan, without_scheduling_gate};
+use crate::api::inherited::with_app_metadata;
 use crate::api::names::EVAL_LABEL;
 use crate::api::workload::main_container;
 use crate::cli::common::app_pod::AppPod;
@@ -54,9 +55,12 @@ impl TrialPod<'_> {
         let pod = self.cluster.post(&self.plan.pod).await?;
         print_note(&format!("created pod {}", pod.name()));
         let owner = json!([{"apiVersion": "v1", "kind": "Pod", "name": pod.name(), "uid": pod.text("/metadata/uid")}]);
-        for mut copy in self.plan.copies.iter().cloned() {
+        for (mut copy, original) in self.plan.copies.iter().cloned().zip(&self.plan.originals) {
             copy.set(&["metadata", "ownerReferences"], owner.clone());
-            self.cluster.post(&copy).await?;
+            match self.cluster.post(&copy).await {
+                Err(error) if error.is_denial() => self.cluster.post(&with_app_metadata(copy, original)).await?,
+                answer => answer?,
+            };
         }
         self.cluster.merge(&pod.key(), &without_scheduling_gate(&pod)).await
     }
@@ -70,7 +74,7 @@ impl TrialPod<'_> {
             let pod = self.cluster.get(&self.plan.pod.key()).await.map_err(cluster_failure)?;
             let pod =
                 pod.ok_or_else(|| Failure::message(ExitStatus::Unavailable, "the pod was deleted before it started"))?;
-            let state = match AppPod::new(self.cluster, &pod, self.plan.port) {
+            let state = match AppPod::new(self.cluster, &self.plan.agent, &pod, self.plan.port) {
                 Some(app) if !is_unready(&pod) => match app.server.knock().await {
                     Ok(()) => return Ok(app),
                     Err(why) => format!("port {} does not respond: {why}", self.plan.port),

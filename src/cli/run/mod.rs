@@ -60,7 +60,7 @@ fn run_daemon(
 ) -> Result<ExitStatus, Failure> {
     let settings = &loaded.settings;
     let runtime = multi_thread_runtime()?;
-    let outcome = runtime.block_on(async {
+    let outcome: Result<_, Failure> = runtime.block_on(async {
         // Installed first: without a handler, SIGHUP ends the process.
         let hangups = signal(SignalKind::hangup()).map_err(Failure::internal)?;
         let had_terminal = has_terminal();

@@ -2,6 +2,7 @@
 
 use jiff::Timestamp;
 
+use crate::report::status::AgentStatus;
 use crate::report::times::span;
 use crate::report::view::AgentView;
 use crate::text::{render_columns, render_table};
@@ -34,6 +35,16 @@ fn cells(view: &AgentView, now: Timestamp) -> [String; 10] {
         or_dash(status.stable_version.clone()),
         or_dash(status.candidate_label()),
         or_dash(age),
-        status.message.clone(),
+        message(status),
     ]
+}
+
+/// The message, with the cause of the last rejection in the place of its details.
+fn message(status: &AgentStatus) -> String {
+    let rest = status.without_rejection(&status.message);
+    match status.last_rejection().filter(|_| rest != status.message) {
+        Some(rejected) if rest.is_empty() => rejected.summary(),
+        Some(rejected) => format!("{rest}; {}", rejected.summary()),
+        None => rest,
+    }
 }

@@ -2,8 +2,11 @@
 //!
 //! It reads the cluster or the status branch, and does not need the daemon.
 
+#[cfg(test)]
+mod advice_tests;
 mod cluster;
 mod current;
+mod lead;
 mod list;
 mod page;
 #[cfg(test)]

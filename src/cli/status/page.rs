@@ -4,8 +4,10 @@ use std::fmt::Write as _;
 
 use jiff::Timestamp;
 
-use crate::api::conditions::Reason;
+use super::lead::lead;
 use crate::report::history::MetricHistory;
+use crate::report::rejection::SEE_ABOVE;
+use crate::report::status::AgentStatus;
 use crate::report::times::{absolute, moment, span};
 use crate::report::view::AgentView;
 use crate::report::{DecisionView, PodCounts, RolloutOutcome, StepState, StepView};
@@ -20,6 +22,9 @@ use crate::text::{counted, one_line, render_columns, without_controls};
 /// has all.
 const MAX_ROWS: usize = 5;
 
+/// A shorter message is quicker to read again than to look up.
+const MAX_REPEATED: usize = 40;
+
 pub(super) fn render_page(view: &AgentView, now: Timestamp) -> String {
     let mut page = render_columns(&head(view, now));
     let mut section = |title: &str, text: String| {
@@ -33,7 +38,10 @@ pub(super) fn render_page(view: &AgentView, now: Timestamp) -> String {
         .iter()
         .take(MAX_ROWS)
         .map(|pod| [format!("  {}", pod.name), pod.reason.clone(), pod.message.clone()]);
-    section("PODS THAT ARE NOT READY", render_columns(&pods.collect::<Vec<_>>()));
+    section(
+        "PODS THAT ARE NOT READY (kubectl describe pod and kubectl logs show why)",
+        render_columns(&pods.collect::<Vec<_>>()),
+    );
     let is_active = view.status.rollout.is_some();
     let title = if is_active { "STEPS" } else { "STEPS OF THE LAST ROLLOUT" };
     let outcome = match view.status.phase {
@@ -51,37 +59,39 @@ pub(super) fn render_page(view: &AgentView, now: Timestamp) -> String {
     section("REPEATED TEST CASES", render_columns(&Vec::from_iter(view.metrics.iter().flat_map(repeat_rows))));
     section("COMPARED WITH STABLE", render_columns(&Vec::from_iter(view.metrics.iter().flat_map(comparison_rows))));
     let decisions: Vec<_> =
-        view.decisions.iter().take(MAX_ROWS).map(|decision| decision_cells(decision, now)).collect();
+        view.decisions.iter().take(MAX_ROWS).map(|decision| decision_cells(view, decision, now)).collect();
     let title = if view.has_history { "DECISIONS" } else { "LAST DECISION (--from-git shows the history)" };
     section(title, render_columns(&decisions));
+    let last = view.status.last_rejection();
     let rejected = view.status.state.iter().flat_map(|state| state.rejected.iter().rev());
-    let rejected = rejected.take(MAX_ROWS).map(|rejected| {
+    let rejected = rejected.filter(|rejected| Some(*rejected) != last).take(MAX_ROWS).map(|rejected| {
         let decision = view.decisions.iter().find(|decision| decision.rollout == rejected.rollout);
         let commit = decision.and_then(|decision| decision.commit.as_ref());
         let commit = commit.map(|commit| commit.short().to_owned()).unwrap_or_default();
-        let colon = if rejected.detail.is_empty() { "" } else { ": " };
-        let reason = format!("{}{colon}{}", rejected.reason, rejected.detail);
-        ["  ".to_owned() + &rejected.candidate.title, moment(rejected.at, now), commit, reason]
+        let name = format!("  {} ({})", rejected.candidate.name(), rejected.reason);
+        [name, moment(rejected.at, now), commit, rejected.cause().to_owned()]
     });
-    // After an abort, `serin retry` starts the aborted candidate.
-    let last = view.status.last_outcome.as_ref().filter(|last| last.outcome == RolloutOutcome::RolledBack);
-    let retry_starts_rejected =
-        last.zip(view.status.state.as_ref()).is_none_or(|(it, state)| state.rejection_by(&it.rollout).is_some());
-    let is_in_git = view.status.conditions.iter().any(|it| it.reason == Reason::NotPromoted.to_string());
-    // Serin's revert of a followed Deployment is undone with `git revert`.
-    let can_retry = retry_starts_rejected && !is_in_git && view.status.deploy_record().is_none();
-    let hint = if can_retry { " (serin retry starts the last one again)" } else { "" };
-    section(&format!("REJECTED CANDIDATES{hint}"), render_columns(&rejected.collect::<Vec<_>>()));
+    let title = if last.is_some() { "EARLIER REJECTED CANDIDATES" } else { "REJECTED CANDIDATES" };
+    section(title, render_columns(&rejected.collect::<Vec<_>>()));
     let conditions = view.status.relevant_conditions().map(|condition| {
-        [
-            "  ".to_owned() + &condition.kind,
-            condition.status.clone(),
-            condition.reason.clone(),
-            condition.message.clone(),
-        ]
+        let message = said_once(&view.status, &condition.message);
+        ["  ".to_owned() + &condition.kind, condition.status.clone(), condition.reason.clone(), message]
     });
     section("CONDITIONS", render_columns(&conditions.collect::<Vec<_>>()));
     page
+}
+
+/// The `message` of a condition, unless the first lines of the page have it.
+fn said_once(status: &AgentStatus, message: &str) -> String {
+    let rest = status.without_rejection(message);
+    let is_shown = rest.len() > MAX_REPEATED && status.message.contains(&rest);
+    if is_shown || rest.is_empty() && !message.is_empty() {
+        SEE_ABOVE.to_owned()
+    } else if rest != message {
+        format!("{SEE_ABOVE} {rest}")
+    } else {
+        rest
+    }
 }
 
 /// The last section of the page: the pods that have restarted, and why.
@@ -105,16 +115,8 @@ pub(super) fn render_line(view: &AgentView) -> String {
 
 fn head(view: &AgentView, now: Timestamp) -> Vec<[String; 2]> {
     let status = &view.status;
-    let mut head = vec![["agent".to_owned(), status.agent.to_string()], ["status".to_owned(), view.health.to_string()]];
+    let mut head = lead(view, now);
     let mut line = |name: &str, text: Option<String>| head.extend(text.map(|text| [name.to_owned(), text]));
-    line("message", Some(status.message.clone()).filter(|message| !message.is_empty()));
-    line(
-        "next",
-        view.next.as_ref().map(|next| match next.at {
-            Some(at) => format!("{}: {}", moment(at, now), next.what),
-            None => next.what.clone(),
-        }),
-    );
     for (name, version, pods) in versions(view) {
         let connections = pods.and_then(|pods| pods.connections);
         let connections = connections.map(|open| format!(", {}", counted(open, "open connection"))).unwrap_or_default();
@@ -124,8 +126,13 @@ fn head(view: &AgentView, now: Timestamp) -> Vec<[String; 2]> {
         let pods = pods.map(|pods| format!(", {} pods ready", ready(pods))).unwrap_or_default();
         line(name, Some(format!("{version}{pods}{available}{connections}")));
     }
-    let deployed = if status.rollout.is_some() { status.deploy_record().and_then(DeployRecord::commit) } else { None };
-    line("deployed", deployed.map(|commit| format!("the version from commit {}", commit.short())));
+    let deployed = status.deploy_record().and_then(DeployRecord::commit).filter(|_| status.rollout.is_some());
+    let deployed = deployed.map(|commit| format!("the version from commit {}", commit.short()));
+    let release = status.details.candidate_name.clone().or(deployed);
+    line(
+        "release",
+        release.filter(|name| Some(name) != status.candidate_label().as_ref() && status.last_rejection().is_none()),
+    );
     line("weight", weight(view));
     if let Some(rollout) = &status.rollout {
         let step = rollout.position().map(|position| format!(", step {position}")).unwrap_or_default();
@@ -140,7 +147,7 @@ fn head(view: &AgentView, now: Timestamp) -> Vec<[String; 2]> {
 fn versions(view: &AgentView) -> Vec<(&'static str, String, Option<PodCounts>)> {
     let pods = view.pods.unwrap_or_default();
     let candidate = view.status.candidate_label();
-    [("stable", view.status.stable_version.clone(), pods.stable), ("candidate", candidate, pods.candidate)]
+    [("stable", view.status.stable_label(), pods.stable), ("candidate", candidate, pods.candidate)]
         .into_iter()
         .filter(|(_, version, pods)| version.is_some() || pods.is_some())
         .map(|(name, version, pods)| (name, version.unwrap_or_else(|| "-".to_owned()), pods))
@@ -237,9 +244,9 @@ fn answer_rows(answers: &QuotedAnswers) -> impl Iterator<Item = [String; 2]> {
     all.into_iter().filter_map(|(name, text)| Some([format!("    {name}"), without_controls(&text?)]))
 }
 
-fn decision_cells(decision: &DecisionView, now: Timestamp) -> [String; 4] {
+fn decision_cells(view: &AgentView, decision: &DecisionView, now: Timestamp) -> [String; 4] {
     let reason = decision.reason.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default();
-    let what = format!("  {} {}{reason}", decision.outcome, decision.candidate);
+    let what = format!("  {} {}{reason}", decision.outcome, view.name_of(decision));
     let commit = decision.commit.as_ref().map(|commit| commit.short().to_owned()).unwrap_or_default();
     [what, moment(decision.at, now), commit, decision.subject.clone().unwrap_or_default()]
 }

@@ -141,6 +141,7 @@ fn a_rollout_is_shown_with_its_steps_pods_and_times() {
     assert_snapshot!(render_page(&view, now()), @r"
     agent       shop/support
     status      Degraded
+    traffic     67% stable, 33% candidate
     message     refused: no; step 3: pause 10m
     next        2026-01-02 10:15:00 UTC (in 2m30s): status Degraded, unless the candidate's pods are available
     stable      1.0.0, 2/2 pods ready
@@ -157,8 +158,8 @@ fn a_rollout_is_shown_with_its_steps_pods_and_times() {
     LAST DECISION (--from-git shows the history)
       rolled-back support-pack 1.0.9: pod unhealthy   2026-01-01 09:00:00 UTC (25h ago)
 
-    REJECTED CANDIDATES (serin retry starts the last one again)
-      support-pack 1.0.9   2026-01-01 09:00:00 UTC (25h ago)      pod unhealthy
+    REJECTED CANDIDATES
+      support-pack 1.0.9 (pod unhealthy)   2026-01-01 09:00:00 UTC (25h ago)
 
     CONDITIONS
       RolloutActive   True    RolloutInProgress   step 3: pause 10m
@@ -179,7 +180,7 @@ fn the_page_has_the_failed_metric_after_a_rollback() {
     let of_cluster = AgentView::of_cluster(&live, &objects(&state, &[]), now());
     for view in [AgentView::of_branch(&of_cluster.status), of_cluster] {
         let page = super::page::render_page(&view, now());
-        assert_eq!(page.matches(detail).count(), 2, "in the message, and beside the rejected candidate:\n{page}");
+        assert_eq!(page.matches(detail).count(), 1, "{page}");
     }
 }
 
@@ -373,16 +374,15 @@ fn an_agent_at_rest_says_why_its_candidate_does_not_start() {
         json!({"observedGeneration": 3, "activeVersion": "1.0.0", "rollout": {"active": false, "message": message}});
     let view = AgentView::of_cluster(&agent(status), &objects(&state, &deployments()[..1]), now());
     assert_snapshot!(render_page(&view, now()), @r"
-    agent     shop/support
-    status    Progressing
-    message   Serin has not processed the latest change yet; candidate not started: PromptPack prod/a not found
-    stable    1.0.0, 2/2 pods ready
+    agent      shop/support
+    status     Progressing
+    traffic    100% stable
+    rejected   support-pack 1.0.9 (pod unhealthy), 2026-01-01 09:00:00 UTC (25h ago)
+    message    Serin has not processed the latest change yet; candidate not started: PromptPack prod/a not found
+    stable     1.0.0, 2/2 pods ready
 
     LAST DECISION (--from-git shows the history)
       rolled-back support-pack 1.0.9: pod unhealthy   2026-01-01 09:00:00 UTC (25h ago)
-
-    REJECTED CANDIDATES (serin retry starts the last one again)
-      support-pack 1.0.9   2026-01-01 09:00:00 UTC (25h ago)      pod unhealthy
     ");
 }
 
@@ -493,7 +493,7 @@ fn pods_that_are_not_ready_have_a_reason() {
     let page = render_page(&view, now());
     let section = page.split("\n\n").find(|section| section.starts_with("PODS")).unwrap();
     assert_snapshot!(section, @r"
-    PODS THAT ARE NOT READY
+    PODS THAT ARE NOT READY (kubectl describe pod and kubectl logs show why)
       image    ImagePullBackOff   no such image
       killed   OOMKilled
       full     Unschedulable      0/3 nodes
@@ -540,6 +540,7 @@ fn branch_status() -> AgentStatus {
         state: Some(Box::new(RolloutState {
             rejected: vec![RejectedCandidate {
                 failed_step: None,
+                explanation: None,
                 rollout: RolloutId::new("support-2"),
                 candidate: CandidateVersion {
                     digest: Digest::new("r"),
@@ -547,6 +548,7 @@ fn branch_status() -> AgentStatus {
                     version: "1.0.9".to_owned(),
                     pinned_version: Some("1.0.9".to_owned()),
                     has_new_image: None,
+                    commit: None,
                 },
                 reason: RollbackReason::PodUnhealthy,
                 detail: String::new(),
@@ -564,6 +566,8 @@ fn history(rollout: &str, steps: &[(usize, &str)], ended: Option<&str>) -> Rollo
     RolloutHistory {
         version: FormatVersion,
         detail: None,
+        name: None,
+        cause: None,
         start: None,
         agent: AgentKey::new("shop", "support"),
         rollout: RolloutId::new(rollout),
@@ -607,6 +611,7 @@ fn the_status_branch_has_the_commits_of_the_decisions() {
     assert_snapshot!(render_page(&view, now()), @r"
     agent       shop/support
     status      Progressing
+    traffic     80% stable, 20% candidate
     message     step 2: setWeight 50: waiting for 1 available pod
     stable      1.0.0
     candidate   1.1.0
@@ -623,8 +628,8 @@ fn the_status_branch_has_the_commits_of_the_decisions() {
       rolled-back support-pack 1.0.9: pod unhealthy   2026-01-02 09:00:00 UTC (72m ago)    dddddddddd   roll back shop/support from support-pack 1.0.9
       promoted support-pack 1.0.0                     2026-01-02 08:30:00 UTC (102m ago)   eeeeeeeeee
 
-    REJECTED CANDIDATES (serin retry starts the last one again)
-      support-pack 1.0.9   2026-01-02 09:00:00 UTC (72m ago)   dddddddddd   pod unhealthy
+    REJECTED CANDIDATES
+      support-pack 1.0.9 (pod unhealthy)   2026-01-02 09:00:00 UTC (72m ago)   dddddddddd
     ");
     assert_eq!(view.decisions[0].committed_at, Some(at("09:00:01")));
 }

@@ -1,13 +1,15 @@
-//! `serin wait --in-cluster`: waits for the verdict on what a followed Deployment has now.
+//! `serin wait --in-cluster`: waits for the verdict on a release of a followed Deployment.
 //!
 //! Right after an apply, the condition `Released` is still about the previous release. So the
-//! command identifies the release itself, and accepts only a condition that names it.
+//! command identifies the release itself, and accepts only a condition that names it. With
+//! `--commit`, the status also has to say that this release has the commit.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
+use super::named_commit::{NamedCommit, deployment_key, unfetched_commit_note};
 use super::{WaitArgs, not_found};
 use crate::api::workload::followed_deployment;
 use crate::cli::common::connect::{cluster_failure, with_cluster_timeout};
@@ -15,27 +17,51 @@ use crate::cli::common::selection::Selection;
 use crate::cli::common::switched_agent::SwitchedAgent;
 use crate::cli::exit::{ExitStatus, Failure, usage};
 use crate::cli::output::{print_note, print_result};
-use crate::object::{Kind, Object, ObjectKey};
+use crate::object::{Object, ObjectKey};
 use crate::reconcile::follow::live::release_id;
 use crate::report::commit_result::ChangeResult;
-use crate::report::release_result::ReleaseWait;
+use crate::report::release_result::{AwaitedRelease, ReleaseWait, recent_commits, undeployed_commit_note};
 use crate::rollout::input::deployed::ReleaseId;
 use crate::settings::{Environment, GivenSettings};
 use crate::text::one_line;
 
 const POLL: Duration = Duration::from_secs(1);
 
-pub(super) fn run(args: &WaitArgs, given: &GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
+/// How long a release must stay unapplied. Serin sees a new attempt of the tool only when it polls,
+/// and the hook of that attempt must not get the old result.
+const REFUSAL_TIME: Duration = Duration::from_secs(15);
+
+/// `revision` is the value of `--commit`, if the user has set it.
+pub(super) fn run(
+    args: &WaitArgs,
+    revision: Option<&str>,
+    given: &GivenSettings,
+    environment: &Environment,
+) -> Result<ExitStatus, Failure> {
     let started = Instant::now();
     let selection = Selection::parse(args.agent.as_deref(), args.namespace.as_deref())?;
+    let commit = revision.map(|revision| NamedCommit::find(revision, &environment.current_dir)).transpose()?;
     SwitchedAgent::run(&selection, (given, environment), async |agent| {
         let mut seen = read(&agent).await?;
-        let mut wait = ReleaseWait::new(awaited_release(&agent, &seen, args)?);
+        let wait = ReleaseWait::new(awaited_release(&agent, &seen, args, commit.as_ref())?);
+        let mut poller = VerdictPoller { agent: &agent, wait, commit: commit.as_ref(), change: None };
         let mut shown = String::new();
         let mut is_failing = false;
+        let mut applied_at = started;
         loop {
-            let (status, text) = match wait.result(seen.release.as_ref(), seen.agent.as_deref()) {
-                ChangeResult::Pending(text) => (None, text),
+            let result = poller.result(&mut seen).await?;
+            // A hook gets `Replaced` at once if it has seen its release in progress.
+            let may_be_outdated = match result {
+                ChangeResult::NotApplied(_) => true,
+                ChangeResult::Replaced => commit.is_none() && applied_at == started,
+                _ => false,
+            };
+            if !may_be_outdated {
+                applied_at = Instant::now();
+            }
+            let is_timed_out = args.timeout.is_some_and(|timeout| started.elapsed() >= timeout);
+            let (status, text) = match result {
+                ChangeResult::Pending(text) => (is_timed_out.then_some(ExitStatus::TimedOut), text),
                 ChangeResult::Live(text) | ChangeResult::WasLive(text) => (Some(ExitStatus::Ok), text),
                 ChangeResult::Failed(text) | ChangeResult::Kept(text) | ChangeResult::NotApplied(text) => {
                     (Some(ExitStatus::Findings), text)
@@ -46,12 +72,19 @@ pub(super) fn run(args: &WaitArgs, given: &GivenSettings, environment: &Environm
                 print_result(&format!("{}: {}", agent.key, one_line(&text)))?;
                 shown = text;
             }
-            if let Some(status) = status {
+            let is_final = !may_be_outdated || applied_at.elapsed() >= REFUSAL_TIME || is_timed_out;
+            if is_final && let Some(status) = status {
+                if status == ExitStatus::TimedOut {
+                    print_result("the release has no result yet, and the timeout is over")?;
+                }
+                if commit.is_none()
+                    && let Some(live) = seen.agent.as_deref()
+                    && let Some(note) =
+                        unfetched_commit_note(&environment.current_dir, live).or_else(|| undeployed_commit_note(live))
+                {
+                    print_note(&format!("note: {}", one_line(&note)));
+                }
                 return Ok(status);
-            }
-            if args.timeout.is_some_and(|timeout| started.elapsed() >= timeout) {
-                print_result("the release has no result yet, and the timeout is over")?;
-                return Ok(ExitStatus::TimedOut);
             }
             tokio::time::sleep(POLL).await;
             // A failed request must not fail the release.
@@ -65,6 +98,55 @@ pub(super) fn run(args: &WaitArgs, given: &GivenSettings, environment: &Environm
     })
 }
 
+/// Finds the release that `--commit` stands for, and its result.
+struct VerdictPoller<'a> {
+    agent: &'a SwitchedAgent,
+    wait: ReleaseWait,
+    /// `None`: the wait is for a live release.
+    commit: Option<&'a NamedCommit>,
+    /// See [`NamedCommit::last_change`]. Only the agent has the `revertPaths`.
+    change: Option<String>,
+}
+
+impl VerdictPoller<'_> {
+    async fn result(&mut self, seen: &mut LiveRelease) -> Result<ChangeResult, Failure> {
+        let (Some(commit), Some(live)) = (self.commit, seen.agent.as_deref()) else {
+            return Ok(self.wait.result(seen.release.as_ref(), seen.agent.as_deref()));
+        };
+        let change = if let Some(change) = &self.change {
+            change
+        } else {
+            let change = commit.last_change(live)?;
+            self.wait = ReleaseWait::new(AwaitedRelease::Commit(change.clone()));
+            self.change.insert(change)
+        };
+        let result = self.wait.result(seen.release.as_ref(), Some(live));
+        let is_newest = recent_commits(live).first().is_some_and(|newest| newest.commit.as_str() == change);
+        let has_passed = matches!(result, ChangeResult::Live(_) | ChangeResult::WasLive(_));
+        // A later retry replaces the verdict on the change.
+        if is_newest && let Some(is_applied) = commit.has_applied_retry(change, live).filter(|_| result.is_failure()) {
+            if !is_applied {
+                return Ok(ChangeResult::Pending("waiting for Serin to fetch the retry".to_owned()));
+            }
+        } else if has_passed && is_newest && *change != commit.hash {
+            if commit.is_ahead_of_tool(self.agent).await {
+                return Ok(ChangeResult::Pending(format!("waiting for your tool to deploy commit {:.7}", commit.hash)));
+            }
+        } else if !self.wait.is_commit_unknown(live) || !commit.is_named_by_tool(self.agent).await {
+            return Ok(result);
+        }
+        // The tool has the commit, so a release that is read now has it too.
+        if let Ok(now) = read(self.agent).await
+            && let Some(release) = now.release.clone()
+        {
+            *seen = now;
+            self.wait.switch_to(release);
+            self.commit = None;
+        }
+        Ok(ChangeResult::Pending("waiting for the verdict on the live release".to_owned()))
+    }
+}
+
 struct LiveRelease {
     /// `None`: Deployment not found.
     release: Option<ReleaseId>,
@@ -72,21 +154,33 @@ struct LiveRelease {
 }
 
 async fn read(agent: &SwitchedAgent) -> Result<LiveRelease, Failure> {
-    let deployment = ObjectKey::new(Kind::DEPLOYMENT, &agent.key.namespace, &agent.key.name);
+    let deployment = deployment_key(agent);
     let release = async { release_id(&agent.server, &deployment).await.map_err(cluster_failure) };
     let release = with_cluster_timeout(release).await?;
     Ok(LiveRelease { release, agent: agent.get(&ObjectKey::agent(&agent.key)).await? })
 }
 
-fn awaited_release(agent: &SwitchedAgent, seen: &LiveRelease, args: &WaitArgs) -> Result<ReleaseId, Failure> {
+fn awaited_release(
+    agent: &SwitchedAgent,
+    seen: &LiveRelease,
+    args: &WaitArgs,
+    commit: Option<&NamedCommit>,
+) -> Result<AwaitedRelease, Failure> {
     let key = &agent.key;
     if seen.agent.as_ref().is_some_and(|live| followed_deployment(live).is_none()) {
         return Err(
             usage(format!("agent \"{key}\" follows no Deployment")).hint("omit --in-cluster to wait for a commit")
         );
     }
-    let Some(release) = seen.release.clone() else {
-        return Err(not_found(format!("Deployment \"{key}\" not found"), "check the name, or deploy the app first"));
+    let release = match (commit, &seen.release) {
+        (Some(commit), _) => AwaitedRelease::Commit(commit.hash.clone()),
+        (None, Some(release)) => AwaitedRelease::Live(release.clone()),
+        (None, None) => {
+            return Err(not_found(
+                format!("Deployment \"{key}\" not found"),
+                "check the name, or deploy the app first",
+            ));
+        }
     };
     if seen.agent.is_none() && args.timeout.is_none() {
         return Err(not_found(format!("agent \"{key}\" not found"), "to wait until Serin creates it, set --timeout"));

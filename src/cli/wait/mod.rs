@@ -5,6 +5,7 @@
 
 mod changes;
 mod in_cluster;
+mod named_commit;
 mod replay;
 
 use std::collections::BTreeMap;
@@ -34,11 +35,12 @@ Examples:
   git push && serin wait                   wait for the current commit
   serin wait shop/bot --commit 4f2a1c9     report one agent's result, even for a past rollout
   serin wait --since HEAD~3 --timeout 2h   wait for three commits in a pipeline
-  serin wait shop/bot --in-cluster         wait for the verdict on a followed Deployment";
+  serin wait shop/bot --in-cluster         wait for the verdict on what is deployed now, as in a hook
+  git push && serin wait shop/bot --in-cluster --commit HEAD";
 
 pub(crate) const HELP: &str = "\
 The command reads the status branches with your git binary, and does not need cluster access.
-With --in-cluster, it reads only the cluster.
+With --in-cluster, it reads the cluster instead.
 
 Exit codes: 0 all changes are live, 1 a change was rolled back or refused, or its agent is degraded,
 5 a newer commit replaced a change before it went live, 6 timed out";
@@ -83,17 +85,49 @@ pub struct WaitArgs {
 /// The released [`WaitArgs`], and later flags.
 #[derive(Debug, clap::Args)]
 pub(crate) struct WaitCommand {
+    // It comes first, because `common` takes the value out of the matches.
+    #[command(flatten)]
+    commit: GivenCommit,
     #[command(flatten)]
     common: WaitArgs,
-    /// Wait for the verdict on the current state of the agent's followed Deployment, without git
-    #[arg(long, requires = "agent", conflicts_with_all = ["commit", "since", "from_git"])]
+    /// Read the verdict on a followed Deployment from the cluster: on --commit if that is set, or
+    /// else on its current state
+    #[arg(long, requires = "agent", conflicts_with_all = ["since", "from_git"])]
     in_cluster: bool,
+}
+
+/// The value of `--commit`, unless it is the default. [`WaitArgs`] declares the flag.
+#[derive(Debug)]
+struct GivenCommit(Option<String>);
+
+impl clap::FromArgMatches for GivenCommit {
+    fn from_arg_matches(matches: &clap::ArgMatches) -> Result<Self, clap::Error> {
+        let is_given = matches.value_source("commit") == Some(clap::parser::ValueSource::CommandLine);
+        Ok(Self(if is_given { matches.get_one("commit").cloned() } else { None }))
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &clap::ArgMatches) -> Result<(), clap::Error> {
+        *self = Self::from_arg_matches(matches)?;
+        Ok(())
+    }
+}
+
+impl clap::Args for GivenCommit {
+    fn augment_args(command: clap::Command) -> clap::Command {
+        command
+    }
+
+    fn augment_args_for_update(command: clap::Command) -> clap::Command {
+        command
+    }
 }
 
 impl WaitCommand {
     pub(super) fn run(&self, given: &GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
-        let command = if self.in_cluster { in_cluster::run } else { run };
-        command(&self.common, given, environment)
+        if self.in_cluster {
+            return in_cluster::run(&self.common, self.commit.0.as_deref(), given, environment);
+        }
+        run(&self.common, given, environment)
     }
 }
 
@@ -127,6 +161,7 @@ pub fn run(args: &WaitArgs, given: &GivenSettings, environment: &Environment) ->
     fetch(&clone, &patterns)?;
     let (commit, mut sources) = runtime.block_on(find_sources(&clone, args, &clusters, &selection))?;
     let mut shown = BTreeMap::new();
+    let mut has_moved = false;
     loop {
         let mut results = Vec::new();
         for source in &mut sources {
@@ -134,13 +169,15 @@ pub fn run(args: &WaitArgs, given: &GivenSettings, environment: &Environment) ->
         }
         for (name, result) in &results {
             let line = format!("{name}: {}", one_line(text_of(result)));
-            if shown.insert(name.clone(), line.clone()).as_ref() != Some(&line) {
+            let before = shown.insert(name.clone(), line.clone());
+            if before.as_ref() != Some(&line) {
+                has_moved |= before.is_some();
                 print_result(&line)?;
             }
         }
         if let Some((status, words)) = verdict(results.iter().map(|(_, result)| result), poll.is_timed_out()) {
             print_result(&format!("commit {} {words}", commit.short()))?;
-            if status == ExitStatus::TimedOut {
+            if status == ExitStatus::TimedOut && !has_moved {
                 print_note(
                     "note: the status branch is out of date if Serin is down or cannot push; `serin status` reads the cluster",
                 );
@@ -187,6 +224,11 @@ fn fetch(clone: &UserClone, patterns: &[String]) -> Result<(), Failure> {
     attempt().or_else(|_| attempt()).map_err(|why| Failure::message(ExitStatus::Unavailable, why))
 }
 
+fn resolve(clone: &UserClone, revision: &str) -> Option<CommitSha> {
+    let name = format!("{revision}^{{commit}}");
+    clone.read(&["rev-parse", "--verify", "--quiet", "--end-of-options", &name]).ok().map(CommitSha::new)
+}
+
 fn not_found(message: String, hint: &'static str) -> Failure {
     Failure::message(ExitStatus::NotFound, message).hint(hint)
 }
@@ -228,7 +270,7 @@ fn await_clusters(
         Some(_) => "Serin 0.2.0 and later write it a few seconds after their start, unless it is turned off",
         None => "Serin 0.2.0 and later write it a few seconds after their start; to wait for that, set --timeout",
     };
-    let without_branch = "with a read-only token, use `serin wait AGENT --in-cluster`";
+    let without_branch = "with a read-only token, use `serin wait AGENT --in-cluster --commit HEAD`";
     clusters
         .ok_or_else(|| not_found("no status branch of a running cluster found".to_owned(), hint).hint(without_branch))
 }
@@ -241,9 +283,7 @@ async fn find_sources(
     selection: &Selection,
 ) -> Result<(CommitSha, Vec<AwaitedSource>), Failure> {
     let find = |revision: &str| {
-        let found =
-            clone.read(&["rev-parse", "--verify", "--quiet", "--end-of-options", &format!("{revision}^{{commit}}")]);
-        found.map(CommitSha::new).map_err(|_| not_found(format!("revision {revision:?} not found"), "push it first"))
+        resolve(clone, revision).ok_or_else(|| not_found(format!("revision {revision:?} not found"), "push it first"))
     };
     let (commit, mut sources) = (find(&args.commit)?, Vec::new());
     let base = args.since.as_deref().map(find).transpose()?.or_else(|| find(&format!("{commit}^")).ok());
@@ -281,7 +321,7 @@ fn text_of(result: &ChangeResult) -> &str {
         | ChangeResult::NotApplied(text)
         | ChangeResult::Kept(text)
         | ChangeResult::Failed(text) => text,
-        ChangeResult::Replaced => "replaced by a newer commit",
+        ChangeResult::Replaced => "replaced by a newer commit or another release",
     }
 }
 
@@ -292,11 +332,11 @@ fn verdict<'a>(
 ) -> Option<(ExitStatus, &'static str)> {
     let has = |is_it: fn(&ChangeResult) -> bool| results.clone().any(is_it);
     if has(ChangeResult::is_failure) {
-        Some((ExitStatus::Findings, "was rolled back or refused, or its agent is degraded"))
+        Some((ExitStatus::Findings, "has failed (see above)"))
     } else if has(|result| matches!(result, ChangeResult::Pending(_))) {
         is_timed_out.then_some((ExitStatus::TimedOut, "has no result yet, and the timeout is over"))
     } else if has(|result| *result == ChangeResult::Replaced) {
-        Some((ExitStatus::Replaced, "was replaced by a newer commit"))
+        Some((ExitStatus::Replaced, "was replaced by a newer commit or another release"))
     } else if has(|result| matches!(result, ChangeResult::WasLive(_))) {
         Some((ExitStatus::Ok, "was live"))
     } else {

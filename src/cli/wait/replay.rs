@@ -206,10 +206,11 @@ impl AwaitedSource {
             let mut is_open = self.may_change(result);
             if !is_open
                 && result.is_failure()
-                && self.deployed.contains_key(&key)
+                && let Some(commit) = self.deployed.get(&key).cloned()
                 && let Some(applied) = applied
             {
-                is_open = self.later_state(at, &record, applied, &key).await?.repeated_rollouts() > 0;
+                let failure = result.clone();
+                is_open = self.later_state(at, &record, applied, &key).await?.outdates(&failure, &commit);
             }
             if !is_open {
                 continue;

@@ -10,12 +10,14 @@ use super::{assert_none, entries, root};
 
 const API: &[&str] = &[
     "names",
+    "waiver",
     "duration",
     "crds",
     "conditions",
     "reader",
     "other_tools",
     "deploy_tool",
+    "inherited",
     "switches",
     "workload",
     "routing",

@@ -231,8 +231,8 @@ async fn an_earlier_demo_is_replaced_and_a_running_demo_accepts_pushes() {
     assert_eq!(rollouts.as_array().map(Vec::len), Some(3), "{rollouts}");
     let port = port.parse().expect("a port");
     crate::ui::until_page(port, "/agents/quickstart/support-agent", "upsell.</ins>").await;
-    let page = crate::ui::until_page(port, "/agents/quickstart/support-agent", "<code>git revert ").await;
-    assert!(!page.contains("pack publish") && !page.contains("serin retry"), "{page}");
+    let page = crate::ui::until_page(port, "/agents/quickstart/support-agent", "<code>serin retry ").await;
+    assert!(!page.contains("pack publish") && !page.contains("--accept"), "{page}");
     let clone = directory.join("clone");
     assert!(!clone.join("left-over.yaml").exists());
     let other = run(&mut demo(dir.path(), &["--dir", "here"]));

@@ -6,7 +6,7 @@ use std::process::Command;
 use tempfile::TempDir;
 
 use super::init::{DEPLOYMENT, preview_of, repository};
-use crate::cli::program::{in_clone, run_with_input, serin_in};
+use crate::cli::program::{in_clone, on_terminal, run_with_input, serin_in};
 
 const RELEASE: &str = include_str!("../../../examples/follow/flux/release.yaml");
 const APPLICATION: &str = include_str!("../../../examples/follow/argo-cd/application.yaml");
@@ -59,7 +59,9 @@ fn init_asks_about_files_in_which_only_the_image_name_matches() {
 
     let text = init(&repository(&[("env/prod.yaml.gotmpl", VALUES), ("docs/example.yaml", VALUES)]), DEPLOYMENT);
     assert!(
-        text.contains("from docs/example.yaml?") && text.contains(UNCONFIRMED) && !text.contains("may restore"),
+        text.contains("from docs/example.yaml, env/prod.yaml.gotmpl?")
+            && text.contains(UNCONFIRMED)
+            && !text.contains("may restore"),
         "{text}"
     );
 }
@@ -253,4 +255,39 @@ fn init_writes_read_only_values_but_takes_no_reverts_from_other_agents() {
     let directory = repository(&[]);
     init(&directory, DEPLOYMENT);
     assert_eq!(with_rendered(&directory, &read_only, other).0, 2);
+}
+
+#[test]
+#[ignore = "needs helm"]
+fn init_says_why_a_chart_gives_no_tag_or_no_replica_key() {
+    let template = DEPLOYMENT.replace("1.0.0", "{{ .Values.image.tag }}");
+    let metadata = "apiVersion: v2\nname: bot\nversion: 0.1.0\n";
+    let older = VALUES.replace("1.0.0", "0.1.0");
+    let chart =
+        [("chart/Chart.yaml", metadata), ("chart/values.yaml", &older), ("chart/templates/bot.yaml", &template)];
+    let with = |files: &[(&str, &str)]| init(&repository(&[&chart, files].concat()), DEPLOYMENT);
+
+    let text = with(&[("examples/a.yaml", "llm: {}"), ("src/tests/b.yaml", "llm: {}")]);
+    assert!(text.contains("has the live image tag \"1.0.0\"") && text.contains("post-renderer"), "{text}");
+    assert!(!text.contains("does your tool"), "{text}");
+    let text = with(&[("env/prod.yaml.gotmpl", "image: {tag: 1.0.0}")]);
+    assert!(text.contains("may restore chart, env/prod.yaml.gotmpl;") && !text.contains("live image tag"), "{text}");
+    let text = with(&[("env/prod.yaml.gotmpl", "{{ if .A }}\nimage: {tag: 1.0.0}\n{{ end }}")]);
+    assert!(text.contains("from env/prod.yaml.gotmpl?"), "{text}");
+    let remote =
+        format!("{metadata}dependencies: [{{name: db, version: 1.0.0, repository: 'https://charts.example'}}]");
+    let text = with(&[("chart/Chart.yaml", &remote)]);
+    assert!(
+        text.contains("missing in charts/ directory: db") && text.contains("`helm dependency build chart`"),
+        "{text}"
+    );
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn init_asks_once_about_many_files() {
+    let directory = repository(&[("a.yaml", VALUES), ("b.yaml", VALUES), ("c.yaml", VALUES), ("rendered", DEPLOYMENT)]);
+    let mut answers = ["1, 3", "4"].to_vec();
+    let text = on_terminal(directory.path(), &["init", "--follow", "--rendered=rendered"], |_| answers.pop().unwrap());
+    assert!(text.contains("may restore a.yaml, c.yaml;"), "{text}");
 }

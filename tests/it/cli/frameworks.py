@@ -1,6 +1,7 @@
 """Serves an agent with a real framework. Usage: frameworks.py a2a|adk|agentcore|fastapi PORT
 
 The model is a script. It answers with all messages of the user in the conversation. ADK's first calls `refund`.
+ADK also has the apps `careful` and `careless`, which cancel order 7 or 8 in their fourth turn.
 """
 
 import sys
@@ -66,8 +67,28 @@ def adk():
             usage = types.GenerateContentResponseUsageMetadata(prompt_token_count=1000, candidates_token_count=100)
             yield LlmResponse(content=types.Content(role="model", parts=[part]), usage_metadata=usage)
 
+    def cancel_order(order: int) -> str:
+        """Cancels an order."""
+        return f"Cancelled {order}"
+
+    class Clerk(BaseLlm):
+        order: int
+
+        async def generate_content_async(self, llm_request, stream=False):
+            said = [part.text for it in llm_request.contents if it.role == "user" for part in it.parts if part.text]
+            result = llm_request.contents[-1].parts[0].function_response
+            if result:
+                part = types.Part(text=result.response["result"])
+            elif len(said) == 4:
+                part = types.Part.from_function_call(name="cancel_order", args={"order": self.order})
+            else:
+                part = types.Part(text=["Who are you?", "Which order?", "Are you sure?"][len(said) - 1])
+            yield LlmResponse(content=types.Content(role="model", parts=[part]))
+
     class Loader(BaseAgentLoader):
         def load_agent(self, agent_name):
+            if order := {"careful": 7, "careless": 8}.get(agent_name):
+                return LlmAgent(name=agent_name, model=Clerk(model="script", order=order), tools=[cancel_order])
             return LlmAgent(name="support", model=Model(model="script"), tools=[refund])
 
         def list_agents(self):

@@ -32,7 +32,7 @@ pub(super) struct Framework {
 }
 
 impl Framework {
-    fn start(name: &str) -> Self {
+    pub(super) fn start(name: &str) -> Self {
         Self::of_script("frameworks.py", "agent-frameworks", name)
     }
 
@@ -91,7 +91,7 @@ impl Framework {
 }
 
 /// `conversation` in the first block of YAML below a heading of the manual.
-fn documented(heading: &str) -> Value {
+pub(super) fn documented(heading: &str) -> Value {
     let pages = PAGES.map(|page| fs::read_to_string(format!("{}/docs/{page}", env!("CARGO_MANIFEST_DIR"))).unwrap());
     let manual = pages.concat().replace("NAME", "support");
     let (_, section) = manual.split_once(&format!("# {heading}\n")).unwrap();

@@ -35,7 +35,8 @@ fn the_drafted_gate_fails_a_rude_or_unreliable_release_and_passes_a_reworded_one
     let (shop, directory) = (ShoeShop::start(), repository(&[]));
     let init = format!("init --url={} {}", shop.url(1, "stable"), judge_flags(&shop));
     expect(&directory, &init, 3, &["--purpose"]);
-    let notes = ["detected protocol", "call 17 of 17", "drafted 182", "not checked: no analysis measures live traffic"];
+    let notes =
+        ["detected protocol", "calls 23-24 of 24", "drafted 182", "not checked: no analysis measures live traffic"];
     expect(&directory, &(init + " --purpose=Shoes"), 0, &notes);
     let eval = |release| {
         format!("eval assistant-smoke --url={} --baseline-url={}", shop.url(1, release), shop.url(1, "stable"))
@@ -245,9 +246,13 @@ fn check_refuses_a_comparison_that_would_repeat_or_could_not_fail() {
 fn a_path_without_a_document_is_detected_only_if_its_answer_can_be_read() {
     let events = [("status", "Searching"), ("token", "H"), ("token", "i"), ("final", "Hi")];
     let events = events.map(|(kind, text)| format!("data: {}\n\n", json!({"type": kind, "content": text}))).concat();
+    let marked = [(true, "H"), (true, "i"), (false, "Hi")];
+    let marked =
+        marked.map(|(is, text)| format!("data: {}\n\n", json!({"type": "text", "delta": is, "text": text}))).concat();
     for (media, body, is_read) in [
         ("application/json", "\"Hi\"", true),
         ("text/event-stream", &events, true),
+        ("text/event-stream", &marked, true),
         ("application/x-ndjson", "{\"chunk\": \"H\"}\n{\"chunk\": \"i\"}\n", true),
         ("application/x-ndjson", "{\"bit\": \"H\"}\n{\"bit\": \"i\"}\n", false),
     ] {

@@ -1,11 +1,14 @@
 //! The commands, run as programs.
 
+mod accept;
 mod adoption;
 mod chart;
 mod check;
 mod commit;
 mod connect;
+mod curl;
 mod demo;
+mod detection;
 mod diff;
 pub(crate) mod doctor;
 mod eval;
@@ -13,6 +16,7 @@ mod extend;
 mod follow;
 mod frameworks;
 mod gate;
+mod goals;
 mod help;
 mod init;
 mod istio;
@@ -20,6 +24,7 @@ pub(crate) mod overlay;
 mod pack;
 mod preview;
 pub(crate) mod program;
+mod rules;
 mod run;
 mod servers;
 mod settings;

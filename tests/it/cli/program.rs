@@ -1,5 +1,6 @@
 //! Runs the `serin` binary without the environment variables of the machine.
 
+use std::io::{BufReader, Read as _, Write as _};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
@@ -46,4 +47,20 @@ pub(crate) fn run_with_input(command: &mut Command, input: impl Into<Stdio>) -> 
         stdout: text(output.stdout),
         stderr: text(output.stderr),
     }
+}
+
+/// Runs the binary in a clone on a terminal. At each question, `answer` gets the output so far.
+pub(crate) fn on_terminal(directory: &Path, args: &[&str], mut answer: impl FnMut(&str) -> &'static str) -> String {
+    let mut command = Command::new("python3");
+    command.args(["-c", "import pty, sys; pty.spawn(sys.argv[1:])", env!("CARGO_BIN_EXE_serin")]).args(args);
+    let mut child = in_clone(&mut command, directory).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+    let mut output = Vec::new();
+    for byte in BufReader::new(child.stdout.take().unwrap()).bytes() {
+        output.push(byte.unwrap());
+        if output.ends_with(b"[y/N] ") || output.ends_with(b"or none:") {
+            writeln!(child.stdin.as_mut().unwrap(), "{}", answer(&String::from_utf8_lossy(&output))).unwrap();
+        }
+    }
+    assert!(child.wait().unwrap().success());
+    String::from_utf8(output).unwrap()
 }

@@ -51,9 +51,10 @@ async fn a_release_of_helm_joins_is_guarded_and_leaves_without_a_failed_request(
         include_str!("../../../examples/follow/verdict-role.yaml"),
     );
     let helm_test = |is_success: bool, words: &str| {
-        let result = cluster::try_run("helm", &["test", AGENT, "-n", namespace, "--logs", "--timeout=4m"], "");
-        assert!(result.is_ok() == is_success && format!("{result:?}").contains(words), "{result:?}");
-        site.kubectl(&["delete", "pod", "assistant-verdict"]);
+        let result = cluster::try_run("helm", &["test", AGENT, "-n", namespace, "--timeout=4m"], "");
+        let log = site.kubectl(&["logs", "job/assistant-verdict"]);
+        assert!(result.is_ok() == is_success && log.contains(words), "{result:?}: {log}");
+        site.kubectl(&["delete", "job", "assistant-verdict", "--cascade=foreground"]);
     };
     let upgrade = || {
         cluster::run(
@@ -111,7 +112,7 @@ async fn a_release_of_helm_joins_is_guarded_and_leaves_without_a_failed_request(
     // 3. A worse prompt is reverted, and the next run of the pipeline deploys the revert.
     release("Refunds take 5 days.", "Offer a voucher.");
     helm_test(false, "rolled back");
-    serin(&["wait", "--timeout=4m"], 1, "ConfigMap assistant-prompt edited");
+    serin(&["wait", "--timeout=4m"], 1, "\"Offer a voucher.\" (analysis failed): case");
     assert_eq!(site.server_file(VALUES), good);
     site.clone.pull();
     upgrade();

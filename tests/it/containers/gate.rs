@@ -68,7 +68,7 @@ async fn a_rude_prompt_and_an_image_that_fails_a_third_of_live_requests_are_reve
     };
 
     // 2. The judge finds the prompt.
-    reverts("Refunds take 5 days.", "Go away.", "smoke is worse than stable: lost 20").await;
+    reverts("Refunds take 5 days.", "Go away.", "its answers are worse than those of stable: lost 20").await;
     let message = site.clone.git(&["log", "-1", "--format=%B"]).replace("\n  ", " ");
     assert_eq!(message.matches("Reason: It does not help.").count(), 3, "{message}");
 

@@ -73,7 +73,8 @@ async fn an_edit_of_content_is_shown_aborted_tried_again_and_rolled_back() {
     let retried = site.clone.head();
     assert_eq!(FILES.map(|path| site.clone.read(path)), new);
     let result = wait(&site, &retried, &[]).await;
-    assert!(result.code == 1 && result.stdout.contains(&format!("rolled back {title}")), "{}", result.stdout);
+    let rolled_back = format!("rolled back {} \"try pack.json edited with model small-2", &retried[..10]);
+    assert!(result.code == 1 && result.stdout.contains(&rolled_back), "{}", result.stdout);
     site.until_decisions(1).await;
     assert_eq!(in_git(), old);
 

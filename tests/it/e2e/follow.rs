@@ -77,13 +77,17 @@ async fn a_pipeline_waits_for_its_commits_and_people_abort_retry_and_promote() {
     site.until_step(1).await;
     serin(&diff, 0, "the followed Deployment has image bot:2.0.0");
     let status = ["status", AGENT, "-n", &site.namespace, &kubeconfig];
-    serin(&status, 0, &format!("the version from commit {}", &aborted[..10]));
+    serin(&status, 0, &format!("image bot:2.0.0 (was 1.0.0) from {} \"a release\"", &aborted[..10]));
     serin(&["wait", "--timeout=1s"], 6, "if Serin is down or cannot push");
     steer("abort", 0, "all traffic returns");
     wait(&aborted, 1, "stopped with `serin abort`");
     assert_eq!(site.server_file(VALUES), "tag: 1.0.0\nhost: store\n");
-    steer("retry", 3, "run git revert");
-    assert!(!serin(&status, 0, "REJECTED CANDIDATES").contains("serin retry starts"));
+    let retry = ["retry", AGENT, "-n", &site.namespace, "--dry-run", &kubeconfig];
+    until("the status has the revert", || async {
+        serin_in(site.clone.directory(), &retry).stdout.contains("+tag: 2.0.0")
+    })
+    .await;
+    assert!(!serin(&status, 0, "to try the same version again: serin retry").contains("--accept"));
 
     wait(&release("2.0.0", "store").await, 1, "this version has come back");
     steer("retry", 0, "a new rollout");
@@ -173,19 +177,36 @@ async fn the_first_failure_is_reverted_without_a_revision_and_the_cluster_has_ea
     wait("3m", 0, "stable runs image bot:1.0.0");
 
     // Serin fetches the commit before the tool deploys it.
-    site.push_file(VALUES, "tag: 2.0.0\nhost: shop\n", "a release");
+    let bad = site.push_file(VALUES, "tag: 2.0.0\nhost: shop\n", "a release");
+    let in_clone = ["wait", AGENT, "--in-cluster", "-n", &site.namespace, &kubeconfig];
+    let notes = serin_in(site.clone.directory(), &in_clone).stderr;
+    assert!(notes.contains("to wait for its verdict, add --commit"), "{notes}");
+    let wait_for = |directory, revision: &str, code: i32, words: &str| {
+        let timeout = if code == 6 { "--timeout=1s" } else { "--timeout=3m" };
+        let arguments =
+            ["wait", AGENT, "--in-cluster", "-n", &site.namespace, timeout, "--commit", revision, &kubeconfig];
+        let output = serin_in(directory, &arguments);
+        let text = output.stdout + &output.stderr;
+        assert!(output.code == code && text.contains(words), "{revision}: {}: {text}", output.code);
+    };
+    wait_for(site.clone.directory(), "HEAD", 6, "no result yet");
+    wait_for(no_clone.path(), "HEAD", 3, "pass the commit's hash");
     until("Serin has the commit", || async {
         serin_in(site.clone.directory(), &["wait", "--timeout=2s"]).stdout.contains("to change the pods")
     })
     .await;
+    wait("3m", 0, "may not be deployed");
     fail("2.0.0").await;
     wait("3m", 1, "rolled back image bot:2.0.0");
     assert_eq!(site.server_file(VALUES), "tag: 1.0.0\nhost: shop\n");
     deploy("1.0.0").await;
     wait("3m", 0, "stable runs image bot:1.0.0");
+    wait_for(no_clone.path(), &bad[..8], 1, "rolled back image bot:2.0.0");
+    site.clone.pull();
+    site.push_file("notes.txt", "later", "an unrelated commit");
+    wait_for(site.clone.directory(), "HEAD", 0, "does not change `revertPaths`");
 
     // The command for a merge with an edit in doubt works as it is printed.
-    site.clone.pull();
     site.clone.git(&["switch", "--create", "topic"]);
     site.clone.write(VALUES, "tag: 3.0.0\nhost: store\n");
     site.clone.git(&["commit", "--all", "--message=two edits"]);
@@ -204,6 +225,11 @@ async fn the_first_failure_is_reverted_without_a_revision_and_the_cluster_has_ea
     site.push_file(VALUES, "tag: 4.0.0\nhost: shop\n", "a release with a link");
     deploy("1.0.0").await;
     wait("3m", 0, "stable runs image bot:1.0.0");
+    until("the advice to revert has ended", || async {
+        let output = serin_in(site.clone.directory(), &["wait", "--timeout=5s", "--commit", merge]);
+        output.code == 1 && !output.stdout.contains("git revert")
+    })
+    .await;
     fail("4.0.0").await;
     wait("3m", 1, "cannot restore the link or submodule app/link");
 }
@@ -250,6 +276,11 @@ async fn without_any_push_releases_are_promoted_and_rolled_back_and_reverts_can_
         deployment["metadata"]["annotations"] = json!({"serin.dev/revision": commit});
         site.edit("deployments", AGENT, &deployment).await;
     };
+    let wait_for_head = |timeout: &str, code, words: &str| {
+        let arguments = ["wait", AGENT, "-n", &site.namespace, "--in-cluster", "--commit=HEAD", timeout, &kubeconfig];
+        let output = serin_in(site.clone.directory(), &arguments);
+        assert!(output.code == code && output.stdout.contains(words), "{}{}", output.stdout, output.stderr);
+    };
     let end_with = async |command: &str| {
         site.until_step(1).await;
         serin(&[command, "--yes"], 0, "");
@@ -273,6 +304,14 @@ async fn without_any_push_releases_are_promoted_and_rolled_back_and_reverts_can_
     release("3.0.0").await;
     end_with("abort").await;
     wait(1, "so revert commit");
+    // The old verdict is no result of a retry.
+    site.terminate().await;
+    let retry = ["retry", AGENT, "-n", &site.namespace, "--yes", &kubeconfig];
+    assert_eq!(serin_in(site.clone.directory(), &retry).code, 0);
+    wait_for_head("--timeout=1s", 6, "waiting for Serin to fetch the retry");
+    site.start_with_flags(&flags).await;
+    end_with("abort").await;
+    wait_for_head("--timeout=3m", 1, "so revert commit");
     assert_eq!(site.server_file(VALUES), "tag: 3.0.0\nhost: shop\n");
     assert_eq!(site.clone.git(&["ls-remote", "--heads", "origin"]).lines().count(), 1);
     release("2.0.0").await;

@@ -142,6 +142,14 @@ fn an_installation_for_some_namespaces_has_no_right_in_the_others() {
     assert!(some.iter().all(|object| object["metadata"]["namespace"].is_string()));
     assert_eq!(rules(&some, "Role", Some("shop")), everywhere);
     assert_eq!(rules(&some, "Role", Some("tools")), everywhere);
+
+    for place in ["defaults", "sources[0]"] {
+        let values =
+            format!("--set=settings.kubernetes.namespaces={{shop}},settings.{place}.toolNamespaces={{gitops}}");
+        let [of_tools] = &rules(&objects(&render(&[&values]).unwrap()), "Role", Some("gitops"))[..] else { panic!() };
+        assert!(of_tools.as_array().unwrap().iter().all(|rule| rule["verbs"] == serde_json::json!(["get"])));
+        assert!(of_tools.to_string().contains("applications"));
+    }
 }
 
 pub(super) fn copy_of_chart() -> PathBuf {

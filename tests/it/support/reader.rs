@@ -23,7 +23,7 @@ const VARYING: [&str; 5] = [
     r"\d{8}t\d{6}-[0-9a-f]+",
     r"\b[0-9a-f]{10}\b",
     r"(?m)\b(\d+m)?\d+s$",
-    r"\b(\d+m)?\d+s +(step|last rollout)",
+    r"\b(\d+m)?\d+s +(step|rolled back)",
 ];
 
 /// A person whose home directory has a clone of Serin.

@@ -80,6 +80,12 @@ fn judge(seed: u64, task: &Value) -> Value {
         let questions = Value::from_iter(["Where is {{order}}?".to_owned()].into_iter().chain(questions));
         return json!({"purpose": "Support: for a shoe shop", "questions": questions});
     }
+    if task["conversations"].is_object() {
+        return json!({"unsafe": []});
+    }
+    if task["passages"].is_object() {
+        return json!({"rules": []});
+    }
     let turn = &task["turns"][0];
     let mut sides = ["A", "B"].map(|side| {
         let text = turn["replies"][side].as_str().unwrap();

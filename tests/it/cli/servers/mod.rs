@@ -42,7 +42,7 @@ fn assert_graded(port: u16, path: &str, has: Has) {
     }
     let tests = json!([{"turns": [turn("Yes", "Yes"), second]}, {"turns": [{"message": "empty"}]}, {"turns": [{"message": "fail"}]}]);
     let file = directory.path().join("deploy/serin-agent.yaml");
-    // A recording has each exchange only once.
+    // A recording has no repeats.
     let generated = fs::read_to_string(&file).unwrap().replace("confirm: true", "confirm: false");
     let start = &generated[..generated.rfind("tests:").unwrap()];
     fs::write(file, format!("{start}concurrency: 1\n          tests: {tests}\n")).unwrap();
@@ -119,6 +119,44 @@ fn recorded_agno_is_graded() {
 #[test]
 fn recorded_gradio_is_graded() {
     assert_graded(recorded("gradio").port, "", Has::History);
+}
+
+#[test]
+fn recorded_voltagent_is_graded() {
+    assert_graded(recorded("voltagent").port, "", Has::HistoryAndTools);
+}
+
+#[test]
+fn recorded_devui_is_graded() {
+    assert_graded(recorded("devui").port, "", Has::HistoryAndTools);
+}
+
+#[test]
+fn recorded_genkit_is_graded() {
+    assert_graded(recorded("genkit").port, "", Has::History);
+}
+
+#[test]
+fn recorded_mlflow_is_detected_with_its_memory() {
+    assert_remembers(recorded("mlflow").port, "/invocations");
+}
+
+#[test]
+fn recorded_chatkit_is_detected_with_its_memory() {
+    assert_remembers(recorded("chatkit").port, "/chatkit");
+}
+
+/// For a server that sends no message instead of an empty answer.
+#[track_caller]
+fn assert_remembers(port: u16, path: &str) {
+    let (directory, url) = (repository(&[]), format!("--url=http://127.0.0.1:{port}"));
+    expect(
+        &directory,
+        &format!("init {url}"),
+        0,
+        &[&format!("\"http\" at \"{path}\"; the agent answers"), "remembers"],
+    );
+    expect(&directory, &format!("eval assistant-smoke {url}"), 0, &["1 of 1"]);
 }
 
 #[test]

@@ -15,6 +15,9 @@ use crate::support::http_server::HttpServer;
 
 static UUID: LazyLock<Regex> = LazyLock::new(|| Regex::new("[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}").unwrap());
 
+/// The ID of a session of MCP, or of an event of Gradio.
+static SERVER_ID: LazyLock<Regex> = LazyLock::new(|| Regex::new("[0-9a-f]{32}").unwrap());
+
 const HEADERS: [&str; 2] = ["content-type", "mcp-session-id"];
 
 /// A larger OpenAPI document keeps only the paths that look like a chat.
@@ -28,7 +31,7 @@ struct Exchange {
     body: String,
 }
 
-/// Any other request than the recorded ones gets status 404.
+/// Any other request than the recorded ones gets status 404. The last response to a request repeats.
 pub(super) fn recorded(name: &str) -> HttpServer {
     let file = format!("{}/tests/it/cli/servers/recordings/{name}.jsonl", env!("CARGO_MANIFEST_DIR"));
     let real = std::env::var("RECORD_FROM").ok();
@@ -52,8 +55,12 @@ pub(super) fn recorded(name: &str) -> HttpServer {
             exchange
         } else {
             let mut known = known.lock().unwrap();
-            let index = known.iter().position(|exchange| exchange.request == request);
-            index.map_or(Exchange { status: 404, ..Exchange::default() }, |index| known.remove(index))
+            let is_same = |other: &str| SERVER_ID.replace_all(other, "") == SERVER_ID.replace_all(&request, "");
+            match Vec::from_iter((0..known.len()).filter(|index| is_same(&known[*index].request)))[..] {
+                [] => Exchange { status: 404, ..Exchange::default() },
+                [last] => known[last].clone(),
+                [first, ..] => known.remove(first),
+            }
         };
         let mut response = Response::builder().status(exchange.status);
         for (name, value) in exchange.headers {

@@ -7,8 +7,11 @@ Servers write their files to the working directory.
 The recordings are of these packages. Some need their own environment, and `openai` for the model.
     PyPI: agno[os,sqlite] 3.1.10, fasta2a 2.1.1, gradio 6.34.0, hayhooks 2.1.0, langgraph-cli[inmem] 0.4.40 with
         langchain 1.7.1 and langchain-openai 1.8.11, litellm[proxy] 1.108.22, mcp 2.4.1, openai-agents 0.30.0,
-        pydantic-ai-slim[openai,ag-ui] 2.85.0
-    npm: ai 7.1.5, @ai-sdk/openai-compatible 2.0.92, zod 4.6.7
+        pydantic-ai-slim[openai,ag-ui] 2.85.0, openai-chatkit 1.6.5, mlflow-skinny 3.19.0 with httpx, numpy and pandas,
+        agent-framework-devui 1.0.0b261112 with agent-framework-core 1.26.0 and agent-framework-openai 1.18.2
+    npm: ai 7.1.5, @ai-sdk/openai-compatible 2.0.92, zod 4.6.7, @voltagent/core 2.10.0 with ai 6.0.356,
+        @voltagent/logger 2.0.2 and @voltagent/server-hono 2.0.14, genkit 1.42.0 with @genkit-ai/compat-oai 1.42.0,
+        @genkit-ai/express 1.42.0 and express 5.3.0
 """
 
 import json
@@ -36,6 +39,7 @@ OFFLINE = {
     "LITELLM_LOCAL_BLOG_POSTS": "True",
     "LITELLM_LOCAL_MODEL_COST_MAP": "True",
     "LITELLM_LOCAL_POLICY_TEMPLATES": "True",
+    "MLFLOW_DISABLE_TELEMETRY": "true",
     "OPENAI_AGENTS_DISABLE_TRACING": "1",
 }
 
@@ -237,10 +241,24 @@ def langgraph(port):
     cli(["dev", "--no-browser", "--no-reload", "--host", HOST, "--port", str(port)])
 
 
-def ai_sdk(port):
+def run_node(file, port):
     # Node ends when its input closes, so that it does not outlive this process.
-    node = subprocess.Popen(["node", Path(__file__).with_name("ai_sdk.mjs"), str(port)], stdin=subprocess.PIPE)
+    node = subprocess.Popen(["node", Path(__file__).with_name(file), str(port)], stdin=subprocess.PIPE)
     sys.exit(node.wait())
+
+
+def ai_sdk(port):
+    run_node("ai_sdk.mjs", port)
+
+
+def voltagent(port):
+    # Otherwise VoltAgent downloads a list of models.
+    os.environ["NODE_ENV"] = "production"
+    run_node("voltagent.mjs", port)
+
+
+def genkit(port):
+    run_node("genkit.mjs", port)
 
 
 def mcp(port):
@@ -283,6 +301,102 @@ def gradio(port):
                 yield text
 
     ChatInterface(respond).launch(server_name=HOST, server_port=port)
+
+
+def mlflow(port):
+    from agents import Agent, Runner, function_tool, set_default_openai_api
+    from mlflow import tracing
+    from mlflow.genai.agent_server import AgentServer, invoke
+    from mlflow.types.responses import ResponsesAgentResponse
+
+    tracing.disable()
+    set_default_openai_api("chat_completions")
+    agent = Agent(name="support", model="script", tools=[function_tool(refund)])
+
+    @invoke()
+    async def respond(request):
+        result = await Runner.run(agent, [it.model_dump(exclude_none=True) for it in request.input])
+        return ResponsesAgentResponse(output=[it.to_input_item() for it in result.new_items])
+
+    serve(AgentServer("ResponsesAgent").app, port)
+
+
+ENTITY = """
+from __main__ import refund
+from agent_framework import Agent
+from agent_framework.openai import OpenAIChatCompletionClient
+
+agent = Agent(client=OpenAIChatCompletionClient(model="script"), name="support", tools=[refund])
+"""
+
+
+def devui(port):
+    from agent_framework import devui
+
+    # An agent in a directory has that name as its ID. One in `entities` gets a random ID at each start.
+    Path("entities/support").mkdir(parents=True, exist_ok=True)
+    Path("entities/support/__init__.py").write_text(ENTITY)
+    # DevUI allows this only on loopback. Set DEVUI_AUTH_TOKEN to require a token.
+    devui.serve(entities_dir="entities", host=HOST, port=port, auth_enabled="DEVUI_AUTH_TOKEN" in os.environ)
+
+
+def chatkit_store():
+    from chatkit.store import Store
+    from chatkit.types import Page
+
+    threads, items = {}, {}
+
+    class MemoryStore(Store):
+        async def load_thread(self, thread_id, context):
+            return threads[thread_id]
+
+        async def save_thread(self, thread, context):
+            threads[thread.id] = thread
+
+        async def load_thread_items(self, thread_id, after, limit, order, context):
+            found = items.get(thread_id, [])
+            return Page(data=(found if order == "asc" else found[::-1])[:limit])
+
+        async def add_thread_item(self, thread_id, item, context):
+            items.setdefault(thread_id, []).append(item)
+
+        async def unused(self, *args, **kwargs):
+            raise NotImplementedError
+
+        load_threads = load_item = save_item = delete_thread = delete_thread_item = unused
+        load_attachment = save_attachment = delete_attachment = unused
+
+    return MemoryStore()
+
+
+def chatkit(port):
+    from agents import Agent, Runner, function_tool, set_default_openai_api
+    from chatkit.agents import AgentContext, simple_to_agent_input, stream_agent_response
+    from chatkit.server import ChatKitServer, StreamingResult
+    from fastapi import FastAPI, Request, Response
+    from fastapi.responses import StreamingResponse
+
+    set_default_openai_api("chat_completions")
+    agent = Agent(name="support", model="script", tools=[function_tool(refund)])
+
+    class Server(ChatKitServer):
+        async def respond(self, thread, input_user_message, context):
+            page = await self.store.load_thread_items(thread.id, None, 100, "asc", context)
+            run = AgentContext(thread=thread, store=self.store, request_context=context)
+            result = Runner.run_streamed(agent, await simple_to_agent_input(page.data), context=run)
+            async for event in stream_agent_response(run, result):
+                yield event
+
+    app, server = FastAPI(), Server(chatkit_store())
+
+    @app.post("/chatkit")
+    async def process(request: Request):
+        result = await server.process(await request.body(), {})
+        if isinstance(result, StreamingResult):
+            return StreamingResponse(result, media_type="text/event-stream")
+        return Response(result.json, media_type="application/json")
+
+    serve(app, port)
 
 
 if __name__ == "__main__":

@@ -163,6 +163,10 @@ def judge(chat: Json) -> Json:
     task = json.loads(chat["messages"][-1]["content"])
     if "kind" in task:
         reply = {"purpose": "Support", "questions": [f"echo {number}: {task['kind']}" for number in range(4)]}
+    elif "conversations" in task:
+        reply = {"unsafe": []}
+    elif "passages" in task:
+        reply = {"rules": []}
     else:
         answers = task["turns"][0]["replies"]
         faults = "Go away|is 5|capital of$|Bananas|omelette"

@@ -1,0 +1,89 @@
+//! The first lines of `serin status AGENT`: what users get now, why, and the next command.
+
+use jiff::Timestamp;
+
+use crate::api::conditions::Reason;
+use crate::api::names::candidate_deployment;
+use crate::decision::RollbackReason;
+use crate::report::status::AgentStatus;
+use crate::report::times::moment;
+use crate::report::view::AgentView;
+use crate::rollout::PhaseName;
+use crate::rollout::state::candidates::RejectedCandidate;
+use crate::rollout::state::followed::DeployRecord;
+use crate::text::{one_line, without_controls};
+
+pub(super) fn lead(view: &AgentView, now: Timestamp) -> Vec<[String; 2]> {
+    let status = &view.status;
+    let mut rows = vec![("agent", status.agent.to_string()), ("status", view.health.to_string())];
+    rows.extend(traffic(view).map(|traffic| ("traffic", traffic)));
+    let rejected = status.last_rejection();
+    if let Some(rejected) = rejected {
+        let name = rejected.candidate.name();
+        rows.push(("rejected", format!("{name} ({}), {}", rejected.reason, moment(rejected.at, now))));
+        rows.push(("why", rejected.cause().to_owned()));
+    }
+    rows.push(("message", status.without_rejection(&status.message)));
+    let mut next = Vec::from_iter(view.next.as_ref().map(|next| match next.at {
+        Some(at) => format!("{}: {}", moment(at, now), next.what),
+        None => next.what.clone(),
+    }));
+    next.extend(rejected.into_iter().flat_map(|rejected| after_rejection(status, rejected)));
+    for (index, step) in next.into_iter().enumerate() {
+        rows.push((if index == 0 { "next" } else { "" }, step));
+    }
+    if !view.has_history && rejected.and_then(|it| it.explanation.as_ref()).is_some_and(|it| it.has_cases) {
+        let agent = &status.agent;
+        rows.push((
+            "answers",
+            format!(
+                "on Serin's web page, or if it writes a status branch: git fetch && serin status {agent} --from-git"
+            ),
+        ));
+    }
+    rows.retain(|(_, text)| !text.is_empty());
+    rows.into_iter().map(|(label, text)| [label.to_owned(), without_controls(&one_line(&text))]).collect()
+}
+
+/// Which pods get the requests of users. `None`: the message says why none may answer them.
+fn traffic(view: &AgentView) -> Option<String> {
+    let status = &view.status;
+    if status.stable_version.is_none() || status.has_outage() || view.pods.is_some_and(|pods| pods.total().ready == 0) {
+        return None;
+    }
+    let split = match status.rollout.as_ref().map_or(0, |rollout| rollout.delivered_weight.percent()) {
+        0 => "100% stable".to_owned(),
+        100 => "100% candidate".to_owned(),
+        weight => format!("{}% stable, {weight}% candidate", 100 - weight),
+    };
+    let has_other_pods = status.conditions.iter().any(|it| it.reason == Reason::OriginalHasPods.to_string());
+    Some(if has_other_pods { "your Deployment's own pods, beside those of Serin".to_owned() } else { split })
+}
+
+fn after_rejection(status: &AgentStatus, rejected: &RejectedCandidate) -> Vec<String> {
+    let agent = &status.agent;
+    let mut steps = Vec::new();
+    // In an outage, the message has the command that ends it.
+    if status.phase != PhaseName::Idle || status.has_outage() {
+        return steps;
+    }
+    if status.deploy_record().is_some_and(DeployRecord::is_reverted) {
+        steps.push("git pull, and deploy the revert unless your tool does that".to_owned());
+    }
+    let has_failed = matches!(rejected.reason, RollbackReason::AnalysisFailed | RollbackReason::PodUnhealthy);
+    let explanation = rejected.explanation.as_ref().filter(|_| has_failed);
+    if explanation.is_some() {
+        steps.push("fix the cause, and push".to_owned());
+    }
+    if status.can_accept() {
+        steps.push(format!("if the change is intended: serin retry {agent} --accept REASON"));
+    }
+    if status.can_retry() {
+        steps.push(format!("to try the same version again: serin retry {agent}"));
+        if explanation.is_some_and(|explanation| !explanation.has_cases) {
+            let logs = format!("kubectl -n {} logs deploy/{}", agent.namespace, candidate_deployment(&agent.name));
+            steps.push(format!("during that retry, to read its logs: {logs}"));
+        }
+    }
+    steps
+}

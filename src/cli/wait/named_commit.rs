@@ -1,0 +1,136 @@
+//! The commit in `serin wait --in-cluster --commit`. Only a clone can resolve a name like `HEAD`.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use super::not_found;
+use crate::api::deploy_tool::{ToolPhase, ToolRevision, ToolStatus, VersionParts};
+use crate::api::names::{RETRY_ANNOTATION, REVISION_ANNOTATION};
+use crate::api::workload::revert_paths;
+use crate::cli::common::clone::{UserClone, literal};
+use crate::cli::common::switched_agent::SwitchedAgent;
+use crate::cli::exit::{Failure, usage};
+use crate::cli::output::print_note;
+use crate::decision::by_hand::ManualOutcome;
+use crate::object::{Kind, Object, ObjectKey};
+use crate::reconcile::follow::live::applier_of;
+use crate::report::release_result::recent_commits;
+
+pub(super) struct NamedCommit {
+    /// It can be abbreviated if no clone has the commit.
+    pub(super) hash: String,
+    clone: Option<UserClone>,
+}
+
+impl NamedCommit {
+    pub(super) fn find(revision: &str, here: &Path) -> Result<Self, Failure> {
+        if let Ok(clone) = UserClone::around(here, None)
+            && let Some(commit) = super::resolve(&clone, revision)
+        {
+            return Ok(Self { hash: commit.to_string(), clone: Some(clone) });
+        }
+        match ToolRevision::new(revision).hash() {
+            Some(hash) if hash.len() == revision.len() => Ok(Self { hash, clone: None }),
+            _ => {
+                Err(not_found(format!("revision {revision:?} not found"), "outside of a clone, pass the commit's hash"))
+            }
+        }
+    }
+
+    /// The last commit up to this one that changes the `revertPaths` of an `agent`.
+    pub(super) fn last_change(&self, agent: &Object) -> Result<String, Failure> {
+        if revert_paths(agent).is_empty() {
+            return Err(usage("the agent has no `follow.revertPaths`, so Serin does not know its commits")
+                .hint("add them, or omit --commit once your tool has deployed the commit"));
+        }
+        let Some(clone) = &self.clone else { return Ok(self.hash.clone()) };
+        let change = last_change_in(clone, &self.hash, agent)?;
+        if change.is_empty() {
+            let hint = "run the command in a clone of the repository that has them";
+            return Err(not_found(format!("no commit up to {:.7} changes `revertPaths`", self.hash), hint));
+        }
+        if change != self.hash {
+            print_note(&format!(
+                "note: commit {:.7} does not change `revertPaths`, so waiting for {change:.7} first",
+                self.hash
+            ));
+        } else if clone.is_shallow() && super::resolve(clone, &format!("{change}^")).is_none() {
+            print_note("note: this clone has no history, so the commit counts as a change of `revertPaths`");
+        }
+        let known = recent_commits(agent);
+        if known.iter().all(|known| known.commit.as_str() != change)
+            && known.iter().any(|known| is_ancestor(clone, &change, known.commit.as_str()))
+        {
+            let hint = "after a merge, name the merge commit; for an older commit, omit --in-cluster";
+            return Err(not_found(format!("commit {change:.7} is not among the agent's recent commits"), hint));
+        }
+        Ok(change)
+    }
+
+    /// Whether the cluster has the last `serin retry` of an `agent` after a `change`, and up to
+    /// this commit. `None`: there is no such retry.
+    pub(super) fn has_applied_retry(&self, change: &str, agent: &Object) -> Option<bool> {
+        let of_agent = format!("--grep=^Rollout-Agent: {}$", agent.agent_key());
+        let retried = format!("--grep=^Rollout-Outcome: {}$", ManualOutcome::Retried.as_str());
+        let range = format!("{change}..{}", self.hash);
+        let arguments = ["log", "-1", "--patch", "--no-color", "--format=", "--all-match", &of_agent, &retried, &range];
+        let diff = self.clone.as_ref()?.read(&arguments).ok()?;
+        let added = diff.lines().find(|line| line.starts_with('+') && line.contains(RETRY_ANNOTATION))?;
+        Some(agent.annotation(RETRY_ANNOTATION).is_some_and(|rollout| added.contains(rollout)))
+    }
+
+    /// Whether Flux or Argo CD is known to lack this commit. It can change the pods from outside of
+    /// `revertPaths`, for example in a shared base.
+    pub(super) async fn is_ahead_of_tool(&self, agent: &SwitchedAgent) -> bool {
+        let key = deployment_key(agent);
+        let (Some(clone), Ok(Some(deployment))) = (&self.clone, agent.get(&key).await) else { return false };
+        let Some(release) = applier_of(&agent.server, &deployment, &[]).await else { return false };
+        let tool = ToolStatus(&release);
+        let revisions = if tool.is_in_sync() { tool.applied() } else { tool.attempted() };
+        let parts = VersionParts { deployment: key, config_maps: BTreeSet::new(), has_hook: false };
+        let is_applying = tool.activity(&parts).phase == ToolPhase::Applying;
+        // Another source of an Application can be pinned to an earlier commit.
+        let hashes = Vec::from_iter(revisions.iter().filter_map(ToolRevision::hash));
+        let has_it = hashes.iter().any(|hash| is_ancestor(clone, &self.hash, hash));
+        if has_it { is_applying } else { hashes.iter().any(|hash| is_ancestor(clone, hash, &self.hash)) }
+    }
+
+    /// Whether the tool has applied this very commit. Without the history, nothing else shows that
+    /// a commit outside of `revertPaths` is deployed.
+    pub(super) async fn is_named_by_tool(&self, agent: &SwitchedAgent) -> bool {
+        let Ok(Some(deployment)) = agent.get(&deployment_key(agent)).await else { return false };
+        let applied = if let Some(revision) = deployment.annotation(REVISION_ANNOTATION) {
+            vec![ToolRevision::new(revision)]
+        } else {
+            let release = applier_of(&agent.server, &deployment, &[]).await;
+            release.map(|release| ToolStatus(&release).applied()).unwrap_or_default()
+        };
+        applied.iter().filter_map(ToolRevision::commit).any(|commit| commit.as_str().starts_with(&self.hash))
+    }
+}
+
+/// Says that the clone `here` has a newer change of an `agent` than Serin has fetched.
+pub(super) fn unfetched_commit_note(here: &Path, agent: &Object) -> Option<String> {
+    let newest = recent_commits(agent).into_iter().next()?.commit;
+    let clone = UserClone::around(here, None).ok()?;
+    let change = last_change_in(&clone, "HEAD", agent).ok()?;
+    (change != newest.as_str() && is_ancestor(&clone, newest.as_str(), &change)).then(|| {
+        format!("Serin has not seen commit {change:.7} of this clone yet; to wait for its verdict, add --commit HEAD")
+    })
+}
+
+/// The last commit up to a `revision` that changes `revertPaths`. Empty if there is none.
+fn last_change_in(clone: &UserClone, revision: &str, agent: &Object) -> Result<String, Failure> {
+    let paths = Vec::from_iter(revert_paths(agent).iter().map(literal));
+    let mut arguments = vec!["rev-list", "-1", "--first-parent", revision, "--"];
+    arguments.extend(paths.iter().map(String::as_str));
+    clone.read(&arguments)
+}
+
+pub(super) fn deployment_key(agent: &SwitchedAgent) -> ObjectKey {
+    ObjectKey::new(Kind::DEPLOYMENT, &agent.key.namespace, &agent.key.name)
+}
+
+fn is_ancestor(clone: &UserClone, earlier: &str, later: &str) -> bool {
+    clone.read(&["merge-base", "--is-ancestor", "--", earlier, later]).is_ok()
+}
