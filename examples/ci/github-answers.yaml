@@ -21,7 +21,7 @@ jobs:
           STAGING_KUBECONFIG: ${{ secrets.STAGING_KUBECONFIG }}
         run: |
           printenv STAGING_KUBECONFIG > "$KUBECONFIG"
-          helm template bot apps/bot -n staging | serin eval bot-smoke -n staging --rendered - --yes -o junit > answers.xml
+          helm template bot apps/bot -n staging | serin eval bot-smoke -n staging --rendered - --yes --report answers.html -o junit > answers.xml
       - if: ${{ !cancelled() }}
         uses: actions/upload-artifact@v4
-        with: { name: answers, path: answers.xml }
+        with: { name: answers, path: answers.* }

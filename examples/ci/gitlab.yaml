@@ -30,9 +30,10 @@ answers:
     - if: $CI_PIPELINE_SOURCE == "merge_request_event" && $CI_MERGE_REQUEST_SOURCE_PROJECT_ID == $CI_PROJECT_ID && $KUBECONFIG
   variables: { HOME: /tmp }
   script:
-    - helm template bot apps/bot -n staging | serin eval bot-smoke -n staging --rendered - --yes -o junit > answers.xml
+    - helm template bot apps/bot -n staging | serin eval bot-smoke -n staging --rendered - --yes --report answers.html -o junit > answers.xml
   artifacts:
     when: always
+    paths: [answers.html]
     reports: { junit: answers.xml }
 
 # After the merge: fails if the commit is rolled back or refused. A newer commit may replace it.

@@ -17,4 +17,5 @@ spec:
       ref: config
   syncPolicy:
     automated: { prune: true, selfHeal: true }
-    retry: { limit: 0 } # with verdict.yaml: retries of a failed sync would delay the revert
+    # With verdict.yaml: each retry takes the newest commit, such as a revert. `refresh` needs Argo CD 3.2.
+    retry: { limit: 5, refresh: true, backoff: { maxDuration: 30s } }

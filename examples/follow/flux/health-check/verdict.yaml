@@ -14,6 +14,7 @@ spec:
       labels: { sidecar.istio.io/inject: "false" } # a classic sidecar would keep the pod running
     spec:
       restartPolicy: Never
+      readinessGates: [{ conditionType: serin.dev/never-ready }] # keeps the pod out of the app's Service
       serviceAccountName: serin-wait
       securityContext: { runAsNonRoot: true, seccompProfile: { type: RuntimeDefault } }
       containers:
