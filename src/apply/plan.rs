@@ -250,7 +250,13 @@ fn as_applied(object: &Object, live: Option<&Object>, key: &ObjectKey, source: &
     let mut object = object.clone();
     object.remove_nulls();
     if let Some(live) = live {
+        let follows = key.kind == Kind::AGENT_RUNTIME && object.at("/spec/workloadRef/follow").is_some();
         remove_emptied_maps(&mut object, with_earlier_fields(live).as_ref().unwrap_or(live), FieldManager::Sync);
+
+        // Without `follow`, even for a moment, Serin would adopt the other tool's Deployment.
+        if follows && object.at("/spec/workloadRef/follow").is_none() {
+            object.set(&["spec", "workloadRef", "follow", "revertPaths"], json!([]));
+        }
     }
     object.set(&["metadata", "labels", SOURCE_LABEL], source.as_str());
     object.set(&["metadata", "annotations", TRACKING_ANNOTATION], tracking_id(source, key));
