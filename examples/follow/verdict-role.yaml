@@ -8,7 +8,7 @@ kind: Role
 metadata: { name: serin-wait }
 rules:
   - { apiGroups: [omnia.altairalabs.ai], resources: [agentruntimes], verbs: [get] }
-  - { apiGroups: [apps], resources: [deployments], verbs: [get] }
+  - { apiGroups: [apps], resources: [deployments, statefulsets], verbs: [get] }
   - { apiGroups: [""], resources: [configmaps], verbs: [get] }
 ---
 apiVersion: rbac.authorization.k8s.io/v1

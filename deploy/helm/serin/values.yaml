@@ -56,6 +56,10 @@ rbac:
   # follow: true
   # Allow Serin to watch NetworkPolicies and other objects around a Deployment or Istio routes. Only warnings in the status depend on this.
   neighbours: false
+  # Allow Serin to read StatefulSets. Required to test one in place, or as a part of a release.
+  statefulSets: false
+  # Allow Serin to write Deployments, Services, routes, autoscalers and Roles. Only agents with `follow.inPlace` work without this.
+  writeWorkloads: true
   # Additional RBAC rules for Serin, to cover the resource kinds that you allow with the `kinds` setting.
   rules: []
 

@@ -28,6 +28,8 @@ impl Installation {
                 written["settings"]["sources"][0].as_object().unwrap().iter().filter(|(field, _)| *field != "repo");
             fields.for_each(|(field, value)| values["settings"]["sources"][0][field] = value.clone());
             values["rbac"]["neighbours"] = (written["rbac"]["neighbours"] == true).into();
+            values["rbac"]["statefulSets"] = (written["rbac"]["statefulSets"] == true).into();
+            values["rbac"]["writeWorkloads"] = (written["rbac"]["writeWorkloads"] != false).into();
         });
     }
 

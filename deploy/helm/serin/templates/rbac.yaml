@@ -1,3 +1,7 @@
+{{- define "serin.workloadVerbs" -}}
+[get, list, watch{{ if dig "writeWorkloads" true .Values.rbac }}, create, patch, delete{{ end }}]
+{{- end }}
+
 {{- define "serin.rules.agents" -}}
 # The objects in git. Server-side apply needs `create` for new objects.
 - apiGroups: [omnia.altairalabs.ai]
@@ -25,26 +29,26 @@
   verbs: [get, list, watch, create, patch, delete]
 - apiGroups: [apps]
   resources: [deployments]
-  verbs: [get, list, watch, create, patch, delete]
+  verbs: {{ include "serin.workloadVerbs" . }}
 - apiGroups: [""]
   resources: [services, serviceaccounts]
-  verbs: [get, list, watch, create, patch, delete]
+  verbs: {{ include "serin.workloadVerbs" . }}
 - apiGroups: [rbac.authorization.k8s.io]
   resources: [roles, rolebindings]
-  verbs: [get, list, watch, create, patch, delete]
+  verbs: {{ include "serin.workloadVerbs" . }}
 - apiGroups: [events.k8s.io]
   resources: [events]
   verbs: [create]
 # The autoscalers and PodDisruptionBudgets of agents.
 - apiGroups: [autoscaling]
   resources: [horizontalpodautoscalers]
-  verbs: [get, list, watch, create, patch, delete]
+  verbs: {{ include "serin.workloadVerbs" . }}
 - apiGroups: [keda.sh]
   resources: [scaledobjects]
-  verbs: [get, list, watch, create, patch, delete]
+  verbs: {{ include "serin.workloadVerbs" . }}
 - apiGroups: [policy]
   resources: [poddisruptionbudgets]
-  verbs: [get, list, watch, create, patch, delete]
+  verbs: {{ include "serin.workloadVerbs" . }}
 # The restarts, readiness and addresses of the pods of agents. Without `watch`, Serin lists them during rollouts.
 - apiGroups: [""]
   resources: [pods]
@@ -73,14 +77,14 @@
 # The routes of agents in an Istio mesh.
 - apiGroups: [networking.istio.io]
   resources: [virtualservices, destinationrules]
-  verbs: [get, list, watch, create, patch, delete]
+  verbs: {{ include "serin.workloadVerbs" . }}
 {{- end }}
 
 {{- define "serin.rules.gateway" -}}
 # The routes of agents behind a gateway, and whether their Services have ready pods.
 - apiGroups: [gateway.networking.k8s.io]
   resources: [httproutes]
-  verbs: [get, list, watch, create, patch, delete]
+  verbs: {{ include "serin.workloadVerbs" . }}
 # `serin doctor` reads the features of the gateways.
 - apiGroups: [gateway.networking.k8s.io]
   resources: [gateways, gatewayclasses]
@@ -91,10 +95,12 @@
 {{- end }}
 
 {{- define "serin.rules.follow" -}}
+{{- if dig "writeWorkloads" true .Values.rbac -}}
 # The readiness gate of the candidate pods of a followed Deployment.
 - apiGroups: [""]
   resources: [pods/status]
   verbs: [patch]
+{{ end -}}
 # Whether two versions can mount its volumes.
 - apiGroups: [""]
   resources: [persistentvolumeclaims]
@@ -150,6 +156,13 @@
   verbs: [list, watch]
 {{- end }}
 
+{{- define "serin.rules.statefulsets" -}}
+# A StatefulSet that is tested in place, or that is released together with an agent.
+- apiGroups: [apps]
+  resources: [statefulsets]
+  verbs: [get, list, watch]
+{{- end }}
+
 {{- define "serin.rules.port-forward" -}}
 # Test conversations and connection counts, with the setting `portForward`. Kubernetes 1.35 and later require both verbs.
 - apiGroups: [""]
@@ -198,6 +211,7 @@
 {{- $tools = concat $tools (.toolNamespaces | default (dig "toolNamespaces" list ($.Values.settings.defaults | default dict)) | default list) }}
 {{- end }}
 {{- if not (has "" $watched) }}{{ $_ := set $features "tools" (uniq $tools) }}{{ end }}
+{{- if .Values.rbac.statefulSets }}{{ $_ := set $features "statefulsets" $watched }}{{ end }}
 {{- if .Values.rbac.neighbours }}{{ $_ := set $features "neighbours" $watched }}{{ end }}
 {{- if eq (toString .Values.settings.portForward) "true" }}{{ $_ := set $features "port-forward" $watched }}{{ end }}
 {{- if .Values.rbac.rules }}{{ $_ := set $features "more" $watched }}{{ end }}
