@@ -49,6 +49,9 @@
 //! A candidate that passes all steps becomes the proven version, so step 3 puts it into the spec.
 //! That needs no commit. `tests/scenarios/followed-*.timeline` show both ends.
 //!
+//! With `follow.inPlace`, the tool also runs the pods. `rollout/rules/in_place.rs` then takes the
+//! place of step 5, the plan has no pods, and step 7 always leaves the revert to a person.
+//!
 //! In the other setups, the version is in Serin's own manifests. [`reconcile`] fetches the config
 //! branch, [`manifest`] turns its files into valid objects, and [`apply`] finds out which of them
 //! differ from the cluster. Nothing is joined or blamed: [`decision`] turns a promotion or a
@@ -63,6 +66,8 @@
 //! | version | the references of an agent, and with `on-edit: rollout-all` also the fields of its pods. With `preset: safe`, it includes its content |
 //! | content, copy | what pods get from ConfigMaps, Providers and ToolRegistries in git; an object with one such content, which pods read instead of the original |
 //! | followed Deployment | a Deployment with 0 replicas that another tool applies. Its live template and ConfigMaps take the place of those in git |
+//! | in place | a followed workload that keeps its pods. Stable is then the last good version, which may not run |
+//! | sibling, release check | another workload of the app, such as a worker; the test of what users already get |
 //! | `revertPaths` | the files in git that the other tool renders, and that a rollback may restore |
 //! | partial release, correction | a version of which the other tool has applied only a part; a commit that waits behind the release that it changes again |
 //! | gate | the readiness gate that keeps a candidate pod out of all Services. The analyses that `serin init` writes are the *quality gate* |
@@ -147,6 +152,7 @@
 //! | What does `preset: safe` mean? | `api/preset.rs` |
 //! | What does a `workloadRef` add to an agent? | `api/workload/deployment.rs` |
 //! | What do a restart and a floating tag mean for a followed Deployment? | `follow/identity.rs`, then `restarts.rs`, `floating_tags.rs` and `pins.rs` in `rollout/rules` |
+//! | When does a worker fail a release, and when is the running app tested? | `api/siblings.rs`, then `rollout/rules/release_check` |
 //! | Which objects around a Deployment cause a warning? | `api/neighbours` |
 //! | Which commit has Flux or Argo CD deployed? | `api/deploy_tool/status.rs`, then `reconcile/follow/tool.rs` |
 //! | What is that tool doing, and why does it not deploy? | `api/deploy_tool/activity.rs`, then `follow/delivery` |
@@ -173,7 +179,8 @@
 //!
 //! * **Decisions are pure functions** of what was observed and the time.
 //! * **The rules of the engine do not ask whether an agent is followed,** but how its candidate is
-//!   isolated, who owns the objects around it, and where its version comes from.
+//!   isolated, who owns the objects around it, and where its version comes from. An agent in place
+//!   has a state machine of its own, which shares the steps and the rejections.
 //! * **Git first:** the live spec of an agent in git changes only after a commit. A rollback moves
 //!   the traffic at once and is committed afterwards. Only a followed template comes from the
 //!   cluster, and Serin never writes to the objects of its tool.

@@ -16,6 +16,7 @@
 //! | `preset` | what `preset: safe` means |
 //! | `version` | which fields make a version, and when two are the same |
 //! | `neighbours` | what a rollout means for the objects around a Deployment |
+//! | `siblings` | which other workloads belong to the same app |
 //! | `agent` | AgentRuntime |
 //! | `analysis` | RolloutAnalysis |
 
@@ -33,6 +34,7 @@ pub(crate) mod preset;
 pub(crate) mod reader;
 pub(crate) mod references;
 pub(crate) mod routing;
+pub(crate) mod siblings;
 pub(crate) mod switches;
 pub(crate) mod version;
 pub(crate) mod waiver;

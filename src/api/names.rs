@@ -262,3 +262,10 @@ pub(crate) const TRACK_SERVICE_LABEL: (&str, &str) = ("serin.dev/track-service",
 
 /// The annotation of an agent's Service while a gateway reaches the candidate without it.
 pub(crate) const BESIDE_GATEWAY_ANNOTATION: &str = "serin.dev/beside-gateway";
+
+/// Kubernetes rotates this ConfigMap, so pods must read the live one.
+pub(crate) const CLUSTER_CA: &str = "kube-root-ca.crt";
+
+/// The labels with the revision of a pod of a Deployment, and of a StatefulSet.
+pub(crate) const TEMPLATE_HASH_LABEL: &str = "pod-template-hash";
+pub(crate) const REVISION_HASH_LABEL: &str = "controller-revision-hash";

@@ -232,7 +232,11 @@ impl EditRules<'_> {
     /// Its revert could restore a revoked key, lose data, or give the Deployment pods again.
     fn is_risky(&self, edit: &CommitEdit) -> bool {
         let text = self.files[&edit.place.file].after.as_deref();
-        holds_state(&edit.place.document) || text.is_some_and(is_encrypted) || edit.is_scale_to_zero()
+        let EditPlace { document, keys, .. } = &edit.place;
+        let is_own_template = document.kind == "StatefulSet"
+            && self.may_be_own(document)
+            && keys.get(1).is_some_and(|key| key == "template");
+        holds_state(document) && !is_own_template || text.is_some_and(is_encrypted) || edit.is_scale_to_zero()
     }
 
     fn shows_in_pods(&self, edit: &CommitEdit) -> bool {

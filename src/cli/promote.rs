@@ -1,5 +1,6 @@
 //! `serin promote`: the candidate becomes the stable version now.
 
+use crate::api::workload::is_in_place;
 use crate::api::{Pause, Step};
 use crate::cli::commit;
 use crate::cli::commit::{AgentInGit, CommitArgs, DuringFreeze, PlannedCommit, SteeringCommand, nothing_to_do};
@@ -52,6 +53,9 @@ impl PromoteArgs {
 
 pub(super) fn plan_after_tests(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
     let (key, candidate) = (&agent.key, promotable_candidate(agent)?);
+    if is_in_place(&agent.manifest) {
+        return Err(nothing_to_do(&format!("{key} runs in place, so users already get {candidate}")));
+    }
     if test_steps(&commit::steps(&agent.with_settings())).is_empty() {
         return Err(
             not_ready(format!("{key} has no analysis at weight 0")).hint("to promote it untested, omit --after-tests")

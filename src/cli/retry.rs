@@ -4,7 +4,7 @@ use crate::api::Version;
 use crate::api::names::ACCEPT_ANNOTATION;
 use crate::api::version::content::VersionContent;
 use crate::api::waiver::Waiver;
-use crate::api::workload::VersionSource;
+use crate::api::workload::{VersionSource, is_in_place};
 use crate::cli::commit;
 use crate::cli::commit::{AgentInGit, CommitArgs, DuringFreeze, PlannedCommit, SteeringCommand, nothing_to_do};
 use crate::cli::common::clone::{CloneDepth, not_ready};
@@ -124,14 +124,15 @@ fn plan_after_revert(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
         || nothing_to_do(&format!("{key} is already retried in git, and starts when your tool deploys that")),
     )?;
     let undone = agent.revert.as_ref().map(|revert| revert.commit.clone());
+    let may_be_live = is_in_place(&agent.manifest) && undone.is_none();
+    let when = if may_be_live { "if the workload still has it" } else { "once your tool has deployed it" };
     Ok(PlannedCommit {
         edit: if undone.is_some() { with_subject(edit, rejected) } else { edit },
         content: None,
-        effect: format!("{} starts again at step 1, once your tool has deployed it", rejected.candidate.name()),
+        effect: format!("{} starts again at step 1, {when}", rejected.candidate.name()),
         during_freeze: DuringFreeze::Waits,
         notes: Vec::new(),
-        hint: undone
-            .is_none()
+        hint: (undone.is_none() && !may_be_live)
             .then_some("unless you have put the version back already, run git revert on the commit of its rollback"),
         reason: None,
         undone,

@@ -40,6 +40,12 @@ pub trait ClusterReader: Send + Sync {
         None
     }
 
+    /// The same for StatefulSets. Few installations need that watch, or may start it.
+    #[doc(hidden)]
+    fn of_stateful_sets(&self) -> Option<&dyn ClusterReader> {
+        None
+    }
+
     /// All objects of a kind in one namespace, or in all, sorted by key.
     async fn list(&self, kind: &Kind, namespace: Option<&str>) -> Result<Vec<Arc<Object>>, ClusterError>;
 

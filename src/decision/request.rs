@@ -18,6 +18,10 @@ pub(crate) const WITHDRAWN: &str = "Serin has closed this request, because it is
 pub(crate) const ADVICE_IN_DOUBT: &str = "The version has failed and stays rejected. Review this revert before you \
     merge it: the last item below names the edits that are in doubt.";
 
+/// The same for an agent in place.
+pub(crate) const ADVICE_IN_PLACE: &str = "This release has failed, and users get it until you deploy a revert or a \
+    fix. Review this revert and any warning below. Then merge it, and deploy it.";
+
 /// The title and the description of a pull request, or the subject and the body of its commit.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RequestText {
@@ -135,7 +139,10 @@ pub(crate) fn request_text(advice: &str, message: &str) -> RequestText {
 
 /// The description of a request that Serin closes. `status` is the message of its agent.
 pub(crate) fn withdrawal(status: &str) -> String {
-    if status.is_empty() { WITHDRAWN.to_owned() } else { format!("{}\n\n{WITHDRAWN}", code_block(status)) }
+    if status.is_empty() {
+        return WITHDRAWN.to_owned();
+    }
+    format!("The status of the agent, which may have a later version:\n\n{}\n\n{WITHDRAWN}", code_block(status))
 }
 
 #[cfg(test)]

@@ -231,7 +231,7 @@ impl FollowInput<'_> {
         let is_cut_off = running.iter().any(|deployment| workload.cuts_off(&deployment.spec()["template"]).is_some());
         let is_return = self.other_stable_version(joined).is_some()
             && self.state.is_proven(&joined.version, self.manifest.namespace());
-        maintains_stable(self.manifest) && has_new_template && (is_cut_off || is_return)
+        maintains_stable(self.manifest) && !self.before.is_in_place && has_new_template && (is_cut_off || is_return)
     }
 
     /// The rejection of the live version.
@@ -356,6 +356,7 @@ impl FollowInput<'_> {
             replaced,
             tests: self.tests.clone(),
             delivery: self.before.delivery.clone(),
+            is_in_place: self.before.is_in_place,
             version: Some(version),
             changes: self.changes(),
             stable: self.before.stable.clone(),

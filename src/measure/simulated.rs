@@ -102,7 +102,9 @@ impl SimulatedMetrics {
                 return parties.converse(&request.target, cases, access.finished(), limits).await;
             }
             // The values of the script are those of candidates.
-            (MeasuredQuantity::Conversations(cases), None) if cases.purpose != ConversationPurpose::Candidate => {
+            (MeasuredQuantity::Conversations(cases), None)
+                if ![ConversationPurpose::Candidate, ConversationPurpose::InPlace].contains(&cases.purpose) =>
+            {
                 return Ok(stable_check::observation(StableReply::Answered));
             }
             (MeasuredQuantity::Conversations(cases), None) => cases.draws,

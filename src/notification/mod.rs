@@ -69,6 +69,8 @@ pub(crate) struct Notification {
     pub(crate) name: Option<String>,
     /// For people, in the place of `detail`: the cause of a rejection, and how to overrule it.
     pub(crate) explanation: Vec<String>,
+    /// Whether users still get a version that has failed.
+    pub(crate) is_rejected_in_place: bool,
     /// The rollout or the agent on the web page.
     pub(crate) url: Option<String>,
     pub(crate) at: Timestamp,

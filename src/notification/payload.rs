@@ -19,6 +19,9 @@ impl Notification {
             NotificationEvent::Started => format!("started the rollout of {candidate}"),
             NotificationEvent::Waiting => format!("{candidate} waits for a person"),
             NotificationEvent::Promoted => format!("promoted {candidate}"),
+            NotificationEvent::RolledBack if self.is_rejected_in_place => {
+                format!("rejected {candidate}, which users get until you deploy a revert or a fix")
+            }
             NotificationEvent::RolledBack => format!("rolled back {candidate}"),
             NotificationEvent::Stuck => "stuck".to_owned(),
         };
@@ -98,6 +101,7 @@ mod tests {
             commit: None,
             detail: format!("[a](https://evil.example) {}", "&".repeat(5000)),
             name: None,
+            is_rejected_in_place: false,
             explanation: Vec::new(),
             url: None,
             at: jiff::Timestamp::UNIX_EPOCH,

@@ -129,7 +129,8 @@ impl RolloutHistory {
         convert!(self into history::RolloutHistory {
             version, agent, rollout, candidate, config_commit, stable_version, candidate_version, start, started_at,
             ended_at, outcome, reason, detail, decision_commit, revert, steps, events;
-            metrics: self.metrics.iter().map(MetricHistory::to_successor).collect(), name: None, cause: None
+            metrics: self.metrics.iter().map(MetricHistory::to_successor).collect(), name: None, cause: None,
+            in_place: false
         })
     }
 }

@@ -15,12 +15,16 @@ pub(crate) fn abort_notes(status: &AgentStatus, describe: impl Fn(&CommitSha) ->
         [commit] if record.commit().is_none() => {
             format!("commit {commit} is only a suspect, so you decide whether to revert it")
         }
+        [commit] if record.is_in_place => format!("Serin prepares the revert of commit {commit}"),
         [commit] => format!("Serin reverts commit {commit}, or `serin status` says why it does not"),
         several => format!(
             "stable lacks several commits, so Serin reverts none; run `git revert` on the bad ones:\n    {}",
             several.join("\n    ")
         ),
     }];
+    if record.is_in_place {
+        notes.push("the abort moves no traffic; users get this release until you deploy a revert".to_owned());
+    }
     if status.has_outage() {
         notes.push("stable is failing requests, so users get errors after the abort".to_owned());
     }

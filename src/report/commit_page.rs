@@ -10,7 +10,7 @@ use crate::ids::{AgentKey, ClusterName, RolloutId};
 use crate::report::RolloutOutcome;
 use crate::report::history::RolloutHistory;
 use crate::rollout::state::RolloutResult;
-use crate::rollout::state::candidates::CandidateVersion;
+use crate::rollout::state::candidates::{CandidateVersion, REJECTED, ROLLED_BACK};
 use crate::rollout::state::cases::{FailedCase, QuotedAnswers};
 use crate::rollout::state::excerpt::MAX_QUOTED;
 use crate::rollout::state::pairwise::PairwiseResult;
@@ -75,13 +75,22 @@ impl RolloutLine {
         let name = state.candidate_of(rollout).map_or_else(|| candidate.clone(), CandidateVersion::name);
         let rejected = state.rejection_by(rollout);
         let cause = rejected.map_or(detail.as_str(), |rejected| rejected.cause());
-        let line = Self::of_outcome(agent, rollout, &name, Some(outcome), reason.as_deref(), Some(cause));
+        let line = Self::of_outcome(
+            agent,
+            rollout,
+            &name,
+            Some(outcome),
+            reason.as_deref(),
+            Some(cause),
+            state.rollback_verb(rollout),
+        );
         Self { hint: rejected.and_then(|rejected| rejected.accept_hint(agent)), ..line }
     }
 
     pub(crate) fn of_history(history: &RolloutHistory) -> Self {
         let RolloutHistory { agent, rollout, outcome, reason, .. } = history;
-        Self::of_outcome(agent, rollout, history.name(), *outcome, reason.as_deref(), Some(history.cause()))
+        let verb = if history.in_place { REJECTED } else { ROLLED_BACK };
+        Self::of_outcome(agent, rollout, history.name(), *outcome, reason.as_deref(), Some(history.cause()), verb)
     }
 
     /// The same line with the worst cases in `history`, if that is of the same rollout.
@@ -101,7 +110,15 @@ impl RolloutLine {
 
     /// The same rollout, which has ended without a promotion or a rollback.
     pub(crate) fn replaced(&self) -> Self {
-        Self::of_outcome(&self.agent, &self.rollout, &self.candidate, Some(RolloutOutcome::Restarted), None, None)
+        Self::of_outcome(
+            &self.agent,
+            &self.rollout,
+            &self.candidate,
+            Some(RolloutOutcome::Restarted),
+            None,
+            None,
+            ROLLED_BACK,
+        )
     }
 
     fn of_outcome(
@@ -111,6 +128,7 @@ impl RolloutLine {
         outcome: Option<RolloutOutcome>,
         reason: Option<&str>,
         detail: Option<&str>,
+        verb: &str,
     ) -> Self {
         let (state, text) = match outcome {
             None => (CommitState::Pending, "in progress".to_owned()),
@@ -120,7 +138,7 @@ impl RolloutLine {
             }
             Some(_) => {
                 let why = detail.filter(|detail| !detail.is_empty()).or(reason).unwrap_or_default();
-                (CommitState::Failure, format!("rolled back: {why}"))
+                (CommitState::Failure, format!("{verb}: {why}"))
             }
         };
         Self {

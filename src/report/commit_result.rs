@@ -3,6 +3,7 @@
 use serde_json::Value;
 
 use super::old_messages::revert_state;
+use super::release_check::with_release_check;
 use super::status::AgentCondition;
 use crate::api::Version;
 use crate::api::conditions::{ConditionType, Reason};
@@ -10,6 +11,7 @@ use crate::api::deploy_tool::ProblemState;
 use crate::api::names::{AFTER_TESTS_ANNOTATION, PROMOTE_ANNOTATION, RESUME_ANNOTATION, RETRY_ANNOTATION};
 use crate::api::version::content::{ContentItem, VersionContent};
 use crate::api::version::{FIELDS, OnEdit, VersionField};
+use crate::api::workload::checks_release;
 use crate::ids::{CommitSha, RolloutId};
 use crate::object::{Object, ObjectKey};
 use crate::report::applied::SourceRecord;
@@ -17,7 +19,7 @@ use crate::report::history::RolloutHistory;
 use crate::report::status::AgentStatus;
 use crate::report::{AgentHealth, RolloutOutcome};
 use crate::rollout::PhaseName;
-use crate::rollout::state::candidates::rollback_summary;
+use crate::rollout::state::candidates::{REJECTED, ROLLED_BACK, rollback_summary};
 use crate::rollout::state::delivery::ChangeState;
 use crate::rollout::state::followed::DeployRecord;
 use crate::rollout::status::BEING_DELETED;
@@ -34,7 +36,7 @@ pub(crate) enum ChangeResult {
     Replaced,
     /// It was rolled back or refused, or its agent is degraded.
     Failed(String),
-    /// It has failed, but stable is broken. A promotion or a rollback can follow.
+    /// It has failed, but still runs. A promotion, a rollback or a passing test can follow.
     Kept(String),
     /// Its manifest is refused. New settings or permissions can end that without another commit.
     NotApplied(String),
@@ -186,7 +188,9 @@ impl CommittedChange {
         let last = status.last_outcome.as_ref().filter(|last| is_meant(&last.rollout));
         if status.rollout.as_ref().is_some_and(|rollout| is_meant(&rollout.id)) || retried.is_some() && last.is_none() {
             let is_own = status.rollout.as_ref().is_some_and(|rollout| is_meant(&rollout.id));
-            let has_failed = is_own && status.keeps_failed_candidate() && changed(PROMOTE_ANNOTATION).is_none();
+            let has_failed = is_own
+                && (status.keeps_failed_candidate() || status.has_release_problem())
+                && changed(PROMOTE_ANNOTATION).is_none();
             let result = if has_failed { ChangeResult::Kept } else { ChangeResult::Pending };
             let message = status.without_rejection(&status.message);
             return Some(result(if message.is_empty() {
@@ -198,7 +202,7 @@ impl CommittedChange {
         let last = last?;
         let name = status.name_of(&last.rollout, &last.candidate);
         let cause = status.last_rejection().map_or("", |rejected| rejected.cause());
-        Some(verdict(&name, last.outcome, &last.reason, cause).unwrap_or(ChangeResult::Replaced))
+        Some(verdict(status, &name, last.outcome, &last.reason, cause).unwrap_or(ChangeResult::Replaced))
     }
 
     /// What the commit has changed in the agent's target version, which is the version
@@ -265,6 +269,9 @@ pub(crate) fn result_of_deployment(
     {
         return Some(ChangeResult::not_applied(&problem.to_string()));
     }
+    if let Some(message) = status.failed_check_of(commit) {
+        return Some(ChangeResult::Kept(message));
+    }
     let has_own_rollout = later.rollouts.iter().any(|(history, _)| history.config_commit.as_ref() == Some(commit));
     if record.changes.overtaken.contains(commit) && !has_own_rollout && record.deployed_revert() != Some(commit) {
         let why = "waiting for your tool to report a chart or an artifact that has the commit";
@@ -272,7 +279,7 @@ pub(crate) fn result_of_deployment(
     }
     for (history, _) in later.rollouts.iter().skip(later.repeated_rollouts()) {
         match history_result(history, status) {
-            Some(result) => return Some(with_state_of_revert(result, status)),
+            Some(result) => return Some(with_release_check(with_state_of_revert(result, status), status, manifest)),
             None if history.config_commit.as_ref() != record.commit() => return Some(ChangeResult::Replaced),
             None => {}
         }
@@ -290,7 +297,7 @@ pub(crate) fn result_of_deployment(
         }
         true if has(Reason::NotPromoted) => ChangeResult::Pending(message),
         true => match result_of_agent(manifest, status, &ChangedParts::default()) {
-            ChangeResult::Live(text) if delivery == CommitDelivery::Untested => {
+            ChangeResult::Live(text) if delivery == CommitDelivery::Untested && !checks_release(manifest) => {
                 ChangeResult::Live(format!("{text}; nothing was tested, because the commit started no rollout"))
             }
             result => result,
@@ -322,7 +329,7 @@ fn history_result(history: &RolloutHistory, status: &AgentStatus) -> Option<Chan
     let (outcome, reason) = end?;
     let rejected = status.last_rejection().filter(|rejected| rejected.rollout == history.rollout);
     let hint = rejected.and_then(|rejected| rejected.accept_hint(&status.agent));
-    Some(match (verdict(candidate, outcome, reason, history.cause())?, hint) {
+    Some(match (verdict(status, candidate, outcome, reason, history.cause())?, hint) {
         (ChangeResult::Failed(why), Some(hint)) => ChangeResult::Failed(format!("{why}; {hint}")),
         (result, _) => result,
     })
@@ -342,11 +349,18 @@ fn with_state_of_revert(result: ChangeResult, status: &AgentStatus) -> ChangeRes
 }
 
 /// What the end of a rollout says about its version. `None`: it was replaced.
-fn verdict(candidate: &str, outcome: RolloutOutcome, reason: &Option<String>, cause: &str) -> Option<ChangeResult> {
+fn verdict(
+    status: &AgentStatus,
+    candidate: &str,
+    outcome: RolloutOutcome,
+    reason: &Option<String>,
+    cause: &str,
+) -> Option<ChangeResult> {
     if outcome == RolloutOutcome::Promoted {
         return Some(ChangeResult::Live(format!("promoted {candidate}")));
     }
-    let failed = ChangeResult::Failed(rollback_summary(candidate, reason.as_deref().unwrap_or_default(), cause));
+    let verb = if status.has_only_rejected(reason.as_deref()) { REJECTED } else { ROLLED_BACK };
+    let failed = ChangeResult::Failed(rollback_summary(verb, candidate, reason.as_deref().unwrap_or_default(), cause));
     (!outcome.is_replacement(reason.as_deref())).then_some(failed)
 }
 
@@ -384,11 +398,13 @@ fn result_of_agent(manifest: &Object, status: &AgentStatus, parts: &ChangedParts
             ChangeResult::Pending(message)
         }
         (PhaseName::Idle, _) if status.has_outage() => ChangeResult::Failed(message),
+        (PhaseName::Idle, _) if status.has_release_problem() => ChangeResult::Kept(message),
         (PhaseName::Idle, AgentHealth::Degraded) if !is_elsewhere && !is_joining => ChangeResult::Failed(message),
         (PhaseName::Promoting | PhaseName::RollingBack, _) => ChangeResult::Pending(message),
         (PhaseName::Idle, health) if is_reconciling || health == AgentHealth::Progressing => {
             let awaits_revert = status.deploy_record().is_some_and(DeployRecord::is_reverted);
-            ChangeResult::Pending(if awaits_revert { message } else { "waiting for its pods".to_owned() })
+            let says_more = awaits_revert || checks_release(manifest) && !message.is_empty();
+            ChangeResult::Pending(if says_more { message } else { "waiting for its pods".to_owned() })
         }
         _ if is_joining => ChangeResult::Live(format!("live, but {message}")),
         _ if is_elsewhere => ChangeResult::Live(format!("live, but another commit is not: {message}")),

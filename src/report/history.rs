@@ -109,6 +109,9 @@ pub(crate) struct RolloutHistory {
     /// Why it has failed, in one sentence.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) cause: Option<String>,
+    /// Whether the version was rejected in place, so that the outcome has moved no traffic.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) in_place: bool,
     /// The commit of the decision. For a promoted edit, the commit that started the rollout.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) decision_commit: Option<CommitSha>,
@@ -245,6 +248,7 @@ impl RolloutHistory {
             reason: None,
             detail: None,
             cause: None,
+            in_place: false,
             decision_commit: None,
             revert: None,
             steps: Vec::new(),
@@ -288,7 +292,11 @@ impl RolloutHistory {
             record.add(measurement.clone(), MAX_MEASUREMENTS);
             return add_measurements(&mut self.metrics, &[MetricHistory { step: *step, record }]);
         }
-        self.events.push(HistoryEvent { at: now, reason: fact.reason().to_owned(), message: fact.message() });
+        self.events.push(HistoryEvent {
+            at: now,
+            reason: fact.reason().to_owned(),
+            message: fact.message_in(&report.state),
+        });
         match fact {
             Fact::Measured { .. } | Fact::AnalysisFailed { .. } => {}
             Fact::Started { .. } => {
@@ -316,6 +324,7 @@ impl RolloutHistory {
             Fact::RolledBack { reason, .. } => {
                 self.end(RolloutOutcome::RolledBack, now);
                 self.reason = Some(reason.to_string());
+                self.in_place = report.state.is_rejected_in_place(&self.rollout);
                 let rejected = report.state.rejection_by(&self.rollout);
                 self.detail = rejected.map(|rejected| rejected.detail.clone());
                 self.cause = rejected.and_then(|rejected| Some(rejected.explanation.as_ref()?.cause.clone()));
@@ -387,6 +396,7 @@ impl RolloutHistory {
                     (before.outcome, before.ended_at) = (self.outcome.take(), self.ended_at);
                     (before.reason, before.detail) = (self.reason.take(), self.detail.take().or(gaps));
                     before.cause = self.cause.take();
+                    before.in_place = self.in_place;
                 }
             }
         }

@@ -19,6 +19,7 @@ pub(crate) mod change;
 mod cluster;
 pub(crate) mod commit_page;
 pub(crate) mod commit_result;
+mod release_check;
 pub(crate) mod release_result;
 pub(crate) mod deprecated;
 mod health;

@@ -26,6 +26,9 @@ impl AgentView {
         let waits_for = self.awaited();
         let then = match (&self.next, self.current(), self.status.phase) {
             (Some(next), ..) => next.what.clone(),
+            (None, None, PhaseName::Stepping | PhaseName::AwaitingPromotion) if self.status.is_in_place() => {
+                "promotion".to_owned()
+            }
             (None, Some(step), _) => match self.steps.get(step.step) {
                 Some(next) => format!("step {}: {}", next.step, next.what),
                 None => "promotion".to_owned(),

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use serde::Serialize;
 
+use super::status::AgentCondition;
 use crate::api::names::TRACK_LABEL;
 use crate::api::workload::agent_of_pod;
 use crate::object::{Kind, Object};
@@ -26,6 +27,23 @@ pub struct AgentPods {
 }
 
 impl AgentPods {
+    /// The pods that the status of an `agent` in place reports. They all have the deployed version.
+    pub(super) fn in_place(agent: &Object) -> Self {
+        let count = |field: &str| {
+            agent.integer(&format!("/status/replicas/{field}")).and_then(|n| n.try_into().ok()).unwrap_or(0)
+        };
+        let counts = PodCounts {
+            wanted: count("desired"),
+            ready: count("ready"),
+            available: count("available"),
+            connections: None,
+        };
+        match AgentCondition::of_edit_on_trial(agent) {
+            Some(_) => Self { stable: None, candidate: Some(counts) },
+            None => Self { stable: Some(counts), candidate: None },
+        }
+    }
+
     /// The pods of both versions together.
     pub fn total(&self) -> PodCounts {
         let both = [self.stable, self.candidate].into_iter().flatten();

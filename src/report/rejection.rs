@@ -5,12 +5,34 @@ use crate::decision::RollbackReason;
 use crate::report::RolloutOutcome;
 use crate::report::status::AgentStatus;
 use crate::rollout::PhaseName;
-use crate::rollout::state::candidates::RejectedCandidate;
+use crate::rollout::state::candidates::{REJECTED, RejectedCandidate};
 
 /// What stands in the place of a text that a page has already shown.
 pub(crate) const SEE_ABOVE: &str = "(see above)";
 
 impl AgentStatus {
+    pub(crate) fn is_in_place(&self) -> bool {
+        self.state.as_ref().is_some_and(|state| state.is_in_place())
+    }
+
+    /// Whether a rollout that has ended for this `reason` has left its version with the users.
+    pub(crate) fn has_only_rejected(&self, reason: Option<&str>) -> bool {
+        let mut failures =
+            RollbackReason::ALL.into_iter().filter(|known| known.is_failure() || *known == RollbackReason::Aborted);
+        self.is_in_place() && failures.any(|failure| reason == Some(&failure.to_string()))
+    }
+
+    /// An `outcome` in a list for people.
+    pub(crate) fn outcome_word(&self, outcome: &RolloutOutcome, reason: Option<&str>) -> String {
+        if self.has_only_rejected(reason) {
+            REJECTED.to_owned()
+        } else if self.is_in_place() && *outcome == RolloutOutcome::RolledBack {
+            "replaced".to_owned()
+        } else {
+            outcome.to_string()
+        }
+    }
+
     /// The rejection that is being carried out, or that has ended the last rollout.
     pub(crate) fn last_rejection(&self) -> Option<&RejectedCandidate> {
         let rollout = match (&self.rollout, &self.last_outcome) {

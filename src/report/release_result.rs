@@ -6,7 +6,7 @@ use super::old_messages::revert_state;
 use super::status::AgentCondition;
 use crate::api::conditions::{ConditionType, Reason};
 use crate::api::switches::is_suspended;
-use crate::api::workload::pod_source;
+use crate::api::workload::{checks_release, is_in_place, pod_source};
 use crate::object::Object;
 use crate::rollout::input::deployed::ReleaseId;
 use crate::rollout::status::details::{CommitDetails, CommitProgress, StatusDetails};
@@ -101,12 +101,13 @@ impl ReleaseWait {
         match known(&released.reason) {
             Some(Reason::Stable) => match find(ConditionType::Reconciling) {
                 Some(reconciling) => ChangeResult::Pending(reconciling.message.clone()),
-                None => self.result_of_stable(&message, &conditions),
+                None => self.result_of_stable(agent, &message, &conditions),
             },
             // If the tool rolled back before the revert, git would keep the failed version.
             Some(Reason::Reverting) => {
                 self.failure = Some(message);
-                ChangeResult::Pending("the release has failed; waiting for Serin to revert it".to_owned())
+                let action = if is_in_place(agent) { "prepare its revert" } else { "revert it" };
+                ChangeResult::Pending(format!("the release has failed; waiting for Serin to {action}"))
             }
             Some(Reason::DeployFailed) => ChangeResult::NotApplied(message),
             Some(Reason::Refused) if details.release.as_ref().is_some_and(|release| release.is_replaced) => {
@@ -127,9 +128,9 @@ impl ReleaseWait {
     }
 
     /// Only a stable version that cannot serve fails the release. The tool may roll a failure back.
-    fn result_of_stable(&self, message: &str, conditions: &[AgentCondition]) -> ChangeResult {
+    fn result_of_stable(&self, agent: &Object, message: &str, conditions: &[AgentCondition]) -> ChangeResult {
         let mut text = format!("live: {message}");
-        if !self.has_seen_rollout {
+        if !self.has_seen_rollout && !checks_release(agent) {
             text.push_str("; nothing was tested by a rollout during this wait");
         }
         for problem in conditions.iter().filter(|condition| condition.is_problem()) {
@@ -157,13 +158,21 @@ fn progress_of(agent: &Object, hash: &str) -> Option<CommitProgress> {
     recent_commits(agent).into_iter().find(|known| known.commit.as_str().starts_with(hash)).map(|known| known.progress)
 }
 
-/// Says that the live release of an `agent` may lack the last commit.
-pub(crate) fn undeployed_commit_note(agent: &Object) -> Option<String> {
+/// Says that the live release of an `agent` may lack the last commit, or that this commit has a
+/// failure which the `verdict` does not show.
+pub(crate) fn last_commit_note(agent: &Object, verdict: &str) -> Option<String> {
     // A single commit is older than the agent, and plain Helm never confirms it.
     let [CommitDetails { commit, progress }, _, ..] = &recent_commits(agent)[..] else { return None };
-    let (CommitProgress::Pending { message } | CommitProgress::Failed { message }) = progress else { return None };
     let commit = commit.short();
-    Some(format!("commit {commit} may not be deployed ({message}); to wait for its verdict, add --commit {commit}"))
+    match progress {
+        CommitProgress::Pending { message } => Some(format!(
+            "commit {commit} may not be deployed ({message}); to wait for its verdict, add --commit {commit}"
+        )),
+        CommitProgress::Failed { message } if !verdict.contains(message) => {
+            Some(format!("the last commit, {commit}, has failed: {message}"))
+        }
+        _ => None,
+    }
 }
 
 /// Serin adds the pod template only to an agent that it reads from git.

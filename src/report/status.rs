@@ -328,11 +328,14 @@ fn rollout_message(report: &RolloutReport) -> String {
     let end = last.and_then(|last| Some((last, report.message.strip_prefix(&report.state.last_summary()?)?)));
     match end {
         None => report.message.clone(),
-        Some((RolloutResult { candidate, rolled_back, detail, .. }, "")) => {
+        Some((RolloutResult { rollout, candidate, rolled_back, detail, .. }, "")) => {
             let colon = if detail.is_empty() { "" } else { ": " };
             match rolled_back {
                 Some(RollbackReason::Superseded) => format!("last rollout: {candidate} replaced"),
-                Some(reason) => format!("last rollout: {candidate} rolled back ({reason}){colon}{detail}"),
+                Some(reason) => {
+                    let verb = report.state.rollback_verb(rollout);
+                    format!("last rollout: {candidate} {verb} ({reason}){colon}{detail}")
+                }
                 None if detail.is_empty() => String::new(),
                 None => format!("last rollout: {candidate} promoted; {detail}"),
             }

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::api::conditions::ConditionType;
 use crate::api::names::candidate_deployment;
-use crate::api::workload::stable_name;
+use crate::api::workload::{is_in_place, stable_name};
 use crate::decision::{AnalysisPlace, RollbackReason};
 use crate::git::CommitInfo;
 use crate::ids::{CommitSha, RolloutId};
@@ -166,6 +166,9 @@ impl AgentView {
         report.waits_for = waits_for.or(report.waits_for);
         let mut view = Self { next, pause_ends_at, metrics, ..Self::of(AgentStatus::new(agent, &report)) };
         view.add_deployments(stable, candidate);
+        if is_in_place(agent) {
+            view.pods = Some(AgentPods::in_place(agent));
+        }
         let observed = agent.integer("/status/observedGeneration").unwrap_or(0);
         if agent.is_terminating() {
             let why = agent.text("/status/rollout/message").filter(|message| message.starts_with(BEING_DELETED));

@@ -21,14 +21,15 @@ use crate::rollout::plan::Plan;
 use crate::rollout::routing::{self, ROUTERS, RoutedAgent, SeenRoutes};
 use crate::rollout::rules::transition::{self, Transition};
 use crate::rollout::rules::waiting::{Awaited, WaitReason};
-use crate::rollout::rules::{decision, holds, pods, replicas};
+use crate::rollout::rules::{decision, holds, in_place, pods, replicas};
 use crate::rollout::status;
 use crate::rollout::status::BEING_DELETED;
 use crate::rollout::status::report::{self, RolloutReport};
 use crate::rollout::status::waits_for::WaitsFor;
 use crate::rollout::writes::omnia_operator::{self, Handover};
 use crate::rollout::writes::record::{adds_only_measurements, commit_or_patch, plan_record, plan_status};
-use crate::rollout::writes::{adoption, autoscaler, release, user_objects, workloads};
+use crate::rollout::writes::workloads::WorkloadErrors;
+use crate::rollout::writes::{adoption, autoscaler, leave, release, user_objects, workloads};
 
 /// What to do about one agent.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -76,6 +77,7 @@ pub(crate) fn evaluate(world: &World, now: Timestamp) -> Evaluation {
         return Evaluation { plan, report, wake_at: Some(now), ..Evaluation::default() };
     }
     let agent = match AgentContext::read(world, now) {
+        Ok(agent) if agent.is_in_place() => return evaluate_in_place(&agent),
         Ok(agent) => routing::observe(agent),
         Err(errors) => return invalid_spec(world, &errors, now),
     };
@@ -114,6 +116,28 @@ pub(crate) fn evaluate(world: &World, now: Timestamp) -> Evaluation {
         has_only_current_pods: agent.has_only_current_pods(),
         adds_only_measurements,
         awaits_fetch,
+    }
+}
+
+/// Another tool runs the pods, so the plan has only the state and the status.
+fn evaluate_in_place(agent: &AgentContext<'_>) -> Evaluation {
+    let next = in_place::next(agent);
+    let decision = decision::due(agent, &next).filter(|_| agent.is_in_git());
+    let report = report::report(agent, &next, decision.as_ref(), None);
+    let mut plan = Plan::default();
+    let is_missing = plan_record(agent, &next, None, &mut plan);
+    leave::plan_end_of_canaries(agent, &mut plan);
+    plan_status(agent.world, status::render(agent, &next, &report, &WorkloadErrors::default()), &mut plan);
+    Evaluation {
+        plan,
+        decision,
+        report,
+        wake_at: if is_missing { Some(agent.now) } else { next.wake_at },
+        facts: next.facts,
+        measurements: next.measurements,
+        upcoming: next.upcoming,
+        has_only_current_pods: agent.stable_deployment.is_none() && agent.candidate_deployment.is_none(),
+        ..Evaluation::default()
     }
 }
 

@@ -8,6 +8,7 @@ use crate::ids::{RolloutId, Uid, Weight};
 use crate::object::{EventRecord, EventType, ObjectKey};
 use crate::rollout::state::StepPosition;
 use crate::rollout::state::measurements::TakenMeasurement;
+use crate::rollout::state::recorded::RolloutState;
 
 /// Something that happened to a rollout. The engine reports each fact once.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -135,6 +136,16 @@ impl Fact {
                 format!("replaced {title} with another version")
             }
             Self::RolledBack { title, reason, .. } => format!("rolled back {title}: {reason}"),
+        }
+    }
+
+    /// Like [`Self::message`], but calls a rejection in place no rollback.
+    pub(crate) fn message_in(&self, state: &RolloutState) -> String {
+        match self {
+            Self::RolledBack { rollout, title, reason } if state.is_rejected_in_place(rollout) => {
+                format!("rejected {title}: {reason}")
+            }
+            _ => self.message(),
         }
     }
 

@@ -16,7 +16,7 @@ use crate::settings::yaml_string;
 
 static PLACEHOLDER: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(
-        "NAMESPACE|NAME|WORKLOAD|SMOKE|EXTENT|CONDITION|PROTOCOL|TESTS|ANNOTATIONS\n|ROUTING\n|BACKGROUND\n|SHARE\n",
+        "NAMESPACE|NAME|WORKLOAD|SMOKE|EXTENT|CONDITION|PROTOCOL|TESTS|ANNOTATIONS\n|ROUTING\n|BACKGROUND\n|PURPOSE|REPEATS|STEPS",
     )
     .expect("a valid pattern")
 });
@@ -44,11 +44,42 @@ const SHORT_DELAY: &str = "  annotations:
 
 /// What decides how long the generated steps take.
 #[derive(Clone, Copy)]
-pub(crate) struct RolloutPace {
-    /// The weight of the pause. `None`: there is no pause.
-    pub(crate) share: Option<Weight>,
-    /// Whether a load balancer targets the pods, or that is unknown.
-    pub(crate) may_register_pods: bool,
+pub(crate) enum RolloutPace {
+    Canary {
+        /// The weight of the pause. `None`: there is no pause.
+        share: Option<Weight>,
+        /// Whether a load balancer targets the pods, or that is unknown.
+        may_register_pods: bool,
+    },
+    /// The only step is the analysis.
+    InPlace,
+}
+
+impl RolloutPace {
+    fn share(self) -> Option<Weight> {
+        match self {
+            Self::Canary { share, .. } => share,
+            Self::InPlace => None,
+        }
+    }
+
+    fn steps(self, analysis: &str, quality_gate: &QualityGate) -> String {
+        let analysis = format!("analysis: {{ templateName: {analysis} }}");
+        let mut steps = Vec::new();
+        match self {
+            Self::InPlace => steps.push(format!("{analysis} # while users get the new version")),
+            Self::Canary { share, .. } => {
+                steps.push("setWeight: 0".to_owned());
+                steps.push(format!("{analysis} # before the new version receives traffic"));
+                if let Some(weight) = share {
+                    steps.push(format!("setWeight: {weight}"));
+                    steps.push(quality_gate.pause().to_owned());
+                }
+                steps.push("setWeight: 100".to_owned());
+            }
+        }
+        steps.join("\n      - ")
+    }
 }
 
 /// The file `name` with the AgentRuntime of a `deployment` and its tests, and the files of the
@@ -64,16 +95,32 @@ pub(crate) fn agent_files(
     let of_conversation = |fields: Option<&Value>, default: &str| {
         fields.map_or_else(|| default.to_owned(), render_object).trim_end().replace('\n', "\n          ")
     };
+    let smoke = format!("{}-smoke", deployment.name());
     let filled = PLACEHOLDER.replace_all(include_str!("agent.yaml"), |found: &Captures<'_>| match &found[0] {
         "NAMESPACE" => yaml_string(deployment.namespace()),
         "NAME" => yaml_string(deployment.name()),
         "WORKLOAD" => workload.to_owned(),
-        "SMOKE" => format!("{}-smoke", deployment.name()),
+        "SMOKE" => smoke.clone(),
         "EXTENT" => render_object(&quality_gate.extent()).trim_end().replace('\n', "\n      "),
         "CONDITION" => quality_gate.condition().to_owned(),
         "PROTOCOL" => of_conversation(quality_gate.protocol.as_ref(), DEFAULT_PROTOCOL),
         "TESTS" => of_conversation(quality_gate.tests().as_ref(), DEFAULT_TESTS),
-        "ANNOTATIONS\n" => if pace.may_register_pods { "" } else { SHORT_DELAY }.to_owned(),
+        "ANNOTATIONS\n" => match pace {
+            RolloutPace::Canary { may_register_pods: false, .. } => SHORT_DELAY.to_owned(),
+            RolloutPace::Canary { .. } | RolloutPace::InPlace => String::new(),
+        },
+        "PURPOSE" => match pace {
+            RolloutPace::Canary { .. } => {
+                "rolls out each edit of the pods of this Deployment, and of their ConfigMaps, in steps"
+            }
+            RolloutPace::InPlace => "tests this app after each release. Users get each release first",
+        }
+        .to_owned(),
+        "REPEATS" => match pace {
+            RolloutPace::Canary { .. } => "ask stable too, and repeat a case that either version misses",
+            RolloutPace::InPlace => "repeat a case that the app misses",
+        }
+        .to_owned(),
         "ROUTING\n" => match &ingress.traffic_routing {
             Some(routing) => {
                 format!("    trafficRouting:\n      {}\n", render_object(routing).trim_end().replace('\n', "\n      "))
@@ -84,10 +131,7 @@ pub(crate) fn agent_files(
             .background()
             .map(|template| format!("    backgroundAnalysis: [{{ templateName: {template} }}]\n"))
             .unwrap_or_default(),
-        _ => pace
-            .share
-            .map(|weight| format!("      - setWeight: {weight}\n      - {}\n", quality_gate.pause()))
-            .unwrap_or_default(),
+        _ => pace.steps(&smoke, quality_gate),
     });
     let rule = ingress.destination_rule.clone().map(|rule| format!("---\n{}", render_object(&rule.into_value())));
     let metric = quality_gate.rules_metric(&quality_gate.protocol.clone().unwrap_or(json!({"protocol": "openai"})));
@@ -95,7 +139,7 @@ pub(crate) fn agent_files(
         metric.map(|metric| format!("    - {}\n", render_object(&metric).trim_end().replace('\n', "\n      ")));
     let text = format!("{filled}{}{}", metric.unwrap_or_default(), rule.unwrap_or_default());
     let mut files = vec![PlannedFile::new(name, text)];
-    files.extend(quality_gate.files(pace.share.map(Step::SetWeight).as_slice()));
+    files.extend(quality_gate.files(pace.share().map(Step::SetWeight).as_slice()));
     files
 }
 

@@ -1,4 +1,4 @@
-# Serin rolls out each edit of the pods of this Deployment, and of their ConfigMaps, in steps.
+# Serin PURPOSE.
 apiVersion: omnia.altairalabs.ai/v1alpha1
 kind: AgentRuntime
 metadata:
@@ -12,10 +12,7 @@ spec:
 ROUTING
 BACKGROUND
     steps:
-      - setWeight: 0
-      - analysis: { templateName: SMOKE } # before the new version receives traffic
-SHARE
-      - setWeight: 100
+      - STEPS
 ---
 # To try the tests against a running agent: serin eval SMOKE --url http://localhost:8080
 apiVersion: omnia.altairalabs.ai/v1alpha1
@@ -31,6 +28,6 @@ spec:
       successCondition: "CONDITION" # a case that only the candidate keeps failing always rejects it
       provider:
         conversation:
-          confirm: true # ask stable too, and repeat a case that either version misses
+          confirm: true # REPEATS
           PROTOCOL
           TESTS

@@ -9,7 +9,7 @@ use super::layout::below;
 use super::repository::{TeamRepository, image_of};
 use crate::decision::edit::read_objects;
 use crate::ids::TreePath;
-use crate::object::{ImageRef, Kind, Object};
+use crate::object::{ImageRef, Object};
 use crate::render::CHART_FILE;
 use crate::text::{one_line, shorten};
 
@@ -44,7 +44,7 @@ impl ChartTrial<'_> {
 
     /// Whether a `rendered` object is the live Deployment, with any tag.
     pub(crate) fn is_deployment(&self, rendered: &Object) -> bool {
-        rendered.is_of(&Kind::DEPLOYMENT)
+        rendered.is_of(&self.deployment.kind())
             && rendered.name() == self.deployment.name()
             && ImageRef::parse(&image_of(rendered)).name == ImageRef::parse(&image_of(self.deployment)).name
     }

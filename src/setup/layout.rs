@@ -49,6 +49,8 @@ pub(crate) fn file_of_gitops_tool(files: &YamlFiles) -> Option<&TreePath> {
 pub(crate) fn why_unsupported(kind: &str) -> &'static str {
     if DEPLOYERS.contains(&kind) {
         "Serin reads no chart or values from this object; it needs the chart or the manifests in this repository"
+    } else if kind == "StatefulSet" {
+        "Serin can only roll out a Deployment; to test a StatefulSet after each release, use --follow with --in-place"
     } else {
         "Serin can only roll out a Deployment"
     }

@@ -6,7 +6,7 @@
 //! |---|---|
 //! | `files`, `layout`, `repository` | what the repository has |
 //! | `revert_paths`, `replica_key`, `chart_trial` | the evidence for what `--follow` proposes |
-//! | `agent`, `quality_gate`, `istio` | the generated manifests |
+//! | `agent`, `in_place`, `quality_gate`, `istio` | the generated manifests |
 //! | `values`, `source`, `policies` | Serin's Helm values |
 //! | `advice` | the next steps |
 
@@ -14,6 +14,7 @@ pub(crate) mod advice;
 pub(crate) mod agent;
 mod chart_trial;
 pub(crate) mod files;
+pub(crate) mod in_place;
 pub(crate) mod istio;
 pub(crate) mod layout;
 pub(crate) mod policies;

@@ -68,7 +68,7 @@ impl TeamRepository<'_> {
 /// add a prefix and a suffix to its name.
 pub(crate) fn has_live_image(document: &Value, deployment: &Object) -> bool {
     let mut containers = items(&document["spec"]["template"]["spec"]["containers"]);
-    document["kind"] == "Deployment"
+    document["kind"] == *deployment.kind().kind
         && document["metadata"]["name"].as_str().is_some_and(|name| deployment.name().contains(name))
         && containers.any(|container| container["image"] == image_of(deployment))
 }

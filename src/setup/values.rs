@@ -181,6 +181,21 @@ impl SerinValues {
         *slot(&mut self.0, "/rbac/neighbours") = true.into();
     }
 
+    pub(crate) fn request_stateful_sets_role(&mut self) {
+        *slot(&mut self.0, "/rbac/statefulSets") = true.into();
+    }
+
+    /// Takes away the permission to write workloads, which only agents in place can do without.
+    pub(crate) fn deny_workloads(&mut self) {
+        *slot(&mut self.0, "/rbac/writeWorkloads") = false.into();
+    }
+
+    pub(crate) fn allow_workloads(&mut self) {
+        if let Some(setting) = self.0.pointer_mut("/rbac/writeWorkloads") {
+            *setting = true.into();
+        }
+    }
+
     /// Turns port forwarding on. `false`: the values already decide about it.
     pub(crate) fn request_port_forwarding(&mut self) -> bool {
         let setting = slot(&mut self.0, "/settings/portForward");

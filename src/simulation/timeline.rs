@@ -177,7 +177,7 @@ impl Timeline {
         let mut sides = Vec::new();
         let mut stable = simulation.cluster.stable_name(&self.agent);
         // The Deployment of another tool also has pods before the agent exists, and afterwards.
-        let original = ObjectKey::new(Kind::DEPLOYMENT, namespace, name);
+        let original = simulation.cluster.workload_key(namespace, name);
         if simulation.cluster.live(&original).is_some_and(|live| is_applied_by_tool(&live)) {
             stable = format!("{name}{STABLE_SUFFIX}");
             let count = pods.iter().filter(|pod| pod.deployment == original && pod.is_available).count();

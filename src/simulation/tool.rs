@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use super::FileTexts;
 use crate::api::names::REVISION_ANNOTATION;
+use crate::api::workload::TESTED_KINDS;
 use crate::cluster::simulated::SimulatedCluster;
 use crate::decision::edit::read_objects;
 use crate::ids::CommitSha;
@@ -45,7 +46,7 @@ impl SimulatedTool {
         }
         let mut applied = BTreeSet::new();
         for mut object in objects {
-            if object.is_of(&Kind::DEPLOYMENT) {
+            if TESTED_KINDS.contains(&object.kind()) {
                 object.set(&["metadata", "annotations", REVISION_ANNOTATION], commit.as_str());
             }
             cluster.apply_as(FIELD_MANAGER, &object).map_err(|error| error.to_string())?;

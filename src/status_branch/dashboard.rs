@@ -134,7 +134,11 @@ fn weight(rollout: &RolloutStatus) -> String {
 }
 
 fn last_outcome(status: &AgentStatus, outcome: &LastOutcome) -> String {
-    let title = format!("{} {}", outcome.outcome, status.name_of(&outcome.rollout, &outcome.candidate));
+    let title = format!(
+        "{} {}",
+        status.outcome_word(&outcome.outcome, outcome.reason.as_deref()),
+        status.name_of(&outcome.rollout, &outcome.candidate)
+    );
     let mut cell = format!("[{}]({})", escape(&title), history_path(&status.agent, &outcome.rollout));
     if let Some(reason) = &outcome.reason {
         let _ = write!(cell, ": {}", escape(reason));

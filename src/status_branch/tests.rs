@@ -111,6 +111,7 @@ fn history() -> RolloutHistory {
         detail: None,
         name: None,
         cause: None,
+        in_place: false,
         start: None,
         agent: agent(),
         rollout: RolloutId::new("r-20251224-080000"),

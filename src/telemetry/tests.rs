@@ -36,7 +36,7 @@ fn report_rollouts(agent: &AgentKey, metrics: &Metrics) {
     event::rollout::step_completed(metrics, agent, rollout, 0, &Step::SetWeight(twenty), Duration::from_secs(45));
     let pause = Step::Pause(Pause::Indefinite);
     event::rollout::step_completed(metrics, agent, rollout, 1, &pause, Duration::from_secs(300));
-    event::rollout::rolled_back(metrics, agent, rollout, "pack 2.0.0", RollbackReason::PodUnhealthy);
+    event::rollout::rolled_back(metrics, agent, rollout, "pack 2.0.0", RollbackReason::PodUnhealthy, "rolling back");
     event::rollout::promoted(metrics, agent, rollout, "pack 2.0.1");
 }
 

@@ -188,6 +188,20 @@ impl Metric {
         self.comparison()?.live_query.as_ref()
     }
 
+    /// Adapts it to a version that runs alone. Each case then decides for itself, without samples.
+    pub(crate) fn measure_in_place(&mut self) -> Result<(), &'static str> {
+        if self.query_of_stable().is_some() {
+            return Err("`compareWithStable` is not allowed with `follow.inPlace`, because only one version runs");
+        }
+        if let MetricQuery::Conversation(query) = &mut self.query {
+            query.pairwise = None;
+            if self.verdict.take().is_some() {
+                self.count = 1;
+            }
+        }
+        Ok(())
+    }
+
     /// What the candidate has to meet, for people.
     pub(crate) fn requirement(&self) -> SuccessCondition {
         self.verdict.as_ref().map_or_else(|| self.condition.clone(), |rule| rule.requirement(&self.condition))

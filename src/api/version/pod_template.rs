@@ -1,10 +1,12 @@
 //! The part of a [`Version`] that is the pod template of a Deployment.
 
+use std::collections::BTreeSet;
+
 use serde_json::Value;
 
 use super::content::checksum_at;
 use super::{Pods, Version, WORKLOAD_IMAGE, WORKLOAD_TEMPLATE};
-use crate::api::workload::{ImagePins, RestartMarkers, floating_tags, join_image, take_image};
+use crate::api::workload::{ImagePins, RestartMarkers, containers, floating_tags, join_image, take_image};
 use crate::ids::Digest;
 use crate::object::fields::changed_leaves;
 
@@ -48,5 +50,15 @@ impl Version {
             ImagePins::written_in(template).unpin(template);
         });
         unresolved.digest(namespace)
+    }
+
+    /// The images of its pods that the `other` version lacks.
+    pub(crate) fn images_not_in(&self, other: &Self) -> BTreeSet<String> {
+        let images = |version: &Self| {
+            let template = version.pod_template();
+            let named = containers(&template).filter_map(|(_, container)| container["image"].as_str());
+            BTreeSet::from_iter(named.map(str::to_owned))
+        };
+        &images(self) - &images(other)
     }
 }

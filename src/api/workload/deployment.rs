@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::CutOff;
 use super::autoscaling::Autoscaling;
 use super::pod_template::{containers, main_container, rights_on_node};
-use super::{PodSource, WorkloadKind, WorkloadOwner};
+use super::{PodSource, STATEFUL_SET, WorkloadKind, WorkloadOwner};
 use crate::api::names::WORKLOAD_LABEL;
 use crate::api::reader::SpecReader;
 use crate::object::{Kind, LabelSelector, Object, ObjectKey, non_null};
@@ -79,6 +79,10 @@ impl WorkloadKind for AdoptedDeployment {
 
     /// Refuses pods with privileges on their node, whoever has written the spec.
     fn check(&self, spec: &Value, reader: &mut SpecReader) {
+        if spec["workloadRef"]["kind"] == *STATEFUL_SET.kind {
+            let why = "a StatefulSet cannot run two versions; set `workloadRef.follow.inPlace: true`";
+            reader.error("spec.workloadRef.kind".to_owned(), why);
+        }
         for (path, why) in rights_on_node(&spec[WORKLOAD]["template"]) {
             reader.error(format!("spec.{WORKLOAD}.template.{path}"), why);
         }

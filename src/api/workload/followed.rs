@@ -6,7 +6,7 @@
 use serde_json::Value;
 
 use super::deployment::AdoptedDeployment;
-use super::{Isolation, PodSource, VersionSource, WorkloadKind, WorkloadOwner};
+use super::{Isolation, PodSource, STATEFUL_SET, VersionSource, WorkloadKind, WorkloadOwner};
 use crate::api::names::TRAFFIC_GATE;
 use crate::api::reader::SpecReader;
 use crate::ids::TreePath;
@@ -58,10 +58,11 @@ impl WorkloadKind for FollowedDeployment {
     }
 }
 
-/// The key of the Deployment that an agent follows. Both have the same name.
+/// The key of the Deployment or StatefulSet that an agent follows. Both have the same name.
 pub(crate) fn followed_deployment(agent: &Object) -> Option<ObjectKey> {
+    let kind = if agent.spec()["workloadRef"]["kind"] == *STATEFUL_SET.kind { STATEFUL_SET } else { Kind::DEPLOYMENT };
     match VersionSource::of(agent) {
-        VersionSource::Cluster => Some(ObjectKey::new(Kind::DEPLOYMENT, agent.namespace(), agent.name())),
+        VersionSource::Cluster => Some(ObjectKey::new(kind, agent.namespace(), agent.name())),
         VersionSource::Git => None,
     }
 }

@@ -11,6 +11,7 @@ mod deadline;
 mod deployment;
 mod floating_tags;
 mod followed;
+mod in_place;
 mod omnia;
 mod pod_template;
 mod properties;
@@ -37,8 +38,9 @@ pub(crate) use floating_tags::{
     ImagePins, floating_tags, has_pulled, helper_tags, third_party_tags, unpinnable_images,
 };
 pub(crate) use followed::{STABLE_SUFFIX, followed_deployment, has_traffic_gate, revert_paths};
+pub(crate) use in_place::{STATEFUL_SET, TESTED_KINDS, checks_release, is_in_place};
 pub(crate) use pod_template::{
-    CONTAINER_LISTS, ISTIO_VOLUMES, NO_NODE_FILES, account_of, below_baseline, images_of, main_container,
+    CONTAINER_LISTS, ISTIO_VOLUMES, NO_NODE_FILES, account_of, below_baseline, containers, images_of, main_container,
     rights_on_node, template_in,
 };
 pub(crate) use properties::{Isolation, VersionSource, WorkloadOwner};
@@ -49,7 +51,8 @@ pub(crate) use standalone::Standalone;
 pub(crate) use strategy::UpdateLimits;
 
 /// An agent has the first kind that its spec selects.
-const KINDS: [&dyn WorkloadKind; 4] = [
+const KINDS: [&dyn WorkloadKind; 5] = [
+    &in_place::InPlaceWorkload,
     &followed::FollowedDeployment,
     &deployment::AdoptedDeployment,
     &standalone::StandaloneContainer,

@@ -33,7 +33,7 @@ pub(crate) fn main_container(template: &Value) -> String {
 }
 
 /// The containers of a template, each with its path.
-pub(super) fn containers(template: &Value) -> impl Iterator<Item = (String, &Value)> {
+pub(crate) fn containers(template: &Value) -> impl Iterator<Item = (String, &Value)> {
     CONTAINER_LISTS.into_iter().flat_map(|list| numbered(format!("spec.{list}"), &template["spec"][list]))
 }
 

@@ -3,6 +3,7 @@
 //! | Kind | [`Isolation`] | [`WorkloadOwner`] | [`VersionSource`] |
 //! |---|---|---|---|
 //! | followed Deployment | readiness gate | another tool | the cluster |
+//! | workload in place | unused | another tool | the cluster |
 //! | adopted Deployment | selector | the source | git |
 //! | own container, Omnia's images | selector | the agent | git |
 

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use crate::api::analysis::provider_text::parse_url;
-use crate::api::workload::{STABLE_SUFFIX, Workload, pod_source, service_hosts, service_name};
+use crate::api::workload::{STABLE_SUFFIX, Workload, followed_deployment, pod_source, service_hosts, service_name};
 use crate::cli::common::connect::cluster_failure;
 use crate::cli::exit::{ExitStatus, Failure, not_found};
 use crate::cluster::ClusterReader as _;
@@ -12,6 +12,7 @@ use crate::cluster::api_server::{AccessRight, ApiServer};
 use crate::measure::conversation::AgentServer;
 use crate::measure::port_forward::ForwardedPort;
 use crate::object::{Kind, Object, ObjectKey, items};
+use crate::rollout::input::app::owns_pod;
 
 /// Verbs and resources. A WebSocket needs `get`, and on newer API servers `create` too.
 pub(crate) const FORWARDING_RIGHTS: [(&str, &str); 3] =
@@ -40,7 +41,7 @@ impl AppPod {
         let pods = cluster.list(&Kind::POD, Some(agent.namespace())).await.map_err(cluster_failure)?;
         let service = cluster.get(&service_key_of(agent)).await.map_err(cluster_failure)?;
         let find = || {
-            let pod = serving_pod(agent.name(), &pods)?;
+            let pod = serving_pod(agent, &pods)?;
             let workload = pod_source(agent).template()?;
             let port = service.and_then(|service| live_port(&service, workload, pod)).or(workload.target_port())?;
             Self::new(cluster, agent, pod, port)
@@ -54,15 +55,14 @@ fn service_key_of(agent: &Object) -> ObjectKey {
 }
 
 /// A ready pod of Serin's stable Deployment, or else of the app's own.
-fn serving_pod<'a>(deployment: &str, pods: &'a [Arc<Object>]) -> Option<&'a Object> {
+fn serving_pod<'a>(agent: &Object, pods: &'a [Arc<Object>]) -> Option<&'a Object> {
     let is_ready =
         |pod: &&Object| !pod.is_terminating() && pod.condition("Ready").is_some_and(|ready| ready["status"] == "True");
-    [STABLE_SUFFIX, ""].into_iter().find_map(|suffix| {
-        pods.iter().map(AsRef::as_ref).filter(is_ready).find(|pod| {
-            let replica_set = format!("{deployment}{suffix}-{}", pod.label("pod-template-hash").unwrap_or_default());
-            pod.texts("/metadata/ownerReferences/*/name").any(|owner| owner == replica_set)
-        })
-    })
+    let deployment = |name: &str| ObjectKey::new(Kind::DEPLOYMENT, agent.namespace(), name);
+    let own = followed_deployment(agent).unwrap_or_else(|| deployment(agent.name()));
+    [deployment(&format!("{}{STABLE_SUFFIX}", agent.name())), own]
+        .iter()
+        .find_map(|workload| pods.iter().map(AsRef::as_ref).filter(is_ready).find(|pod| owns_pod(workload, pod)))
 }
 
 /// The port of the `pod` behind the live `service`. A new version can listen on another one.

@@ -3,6 +3,7 @@
 use crate::api::AgentRuntime;
 use crate::api::analysis::RolloutAnalysis;
 use crate::api::analysis::coverage::not_checked;
+use crate::api::workload::is_in_place;
 use crate::object::{Kind, Object, ObjectKey};
 
 /// `None` also if `find` lacks a template.
@@ -11,6 +12,9 @@ pub(crate) fn gaps_of(agent: &Object, find: impl Fn(&ObjectKey) -> Option<Object
     for (_, step) in AgentRuntime::read(agent).ok()?.rollout?.analyses() {
         let template = find(&ObjectKey::new(Kind::ROLLOUT_ANALYSIS, agent.namespace(), &step.template))?;
         metrics.extend(RolloutAnalysis::read(&template).ok()?.metrics);
+    }
+    if is_in_place(agent) {
+        metrics.retain_mut(|metric| metric.measure_in_place().is_ok());
     }
     not_checked(&metrics)
 }

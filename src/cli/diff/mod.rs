@@ -20,7 +20,7 @@ use std::sync::Arc;
 use clap::ValueEnum;
 
 use crate::api::version::{OnEdit, skipped_edit};
-use crate::api::workload::{WorkloadOwner, followed_deployment, stable_name};
+use crate::api::workload::{WorkloadOwner, followed_deployment, is_in_place, stable_name};
 use crate::apply::packs_in_use::refuse_pack_edits;
 use crate::apply::plan::KeptFields as _;
 use crate::apply::{release_with_agents, tracked_by};
@@ -207,31 +207,24 @@ async fn add_outlooks(
 ) {
     let after = ClusterAfterSync::new(cluster, &live.objects, &input.loaded, &input.source.options.name);
     for entry in entries.iter_mut().filter(|entry| entry.object.kind == Kind::AGENT_RUNTIME) {
+        let before = live.objects.iter().find(|object| object.is_named_by(&entry.object)).map(AsRef::as_ref);
         if entry.action == SyncAction::Prune {
-            let pruned = live.objects.iter().find(|object| object.is_named_by(&entry.object));
-            let outlook = match pruned.map(|agent| WorkloadOwner::of(agent)) {
-                Some(WorkloadOwner::Source) => {
-                    "ends the candidate, and leaves the Deployment with its last good version"
-                }
-                Some(WorkloadOwner::OtherTool) => {
-                    "ends the candidate, and deletes stable once the followed Deployment has ready pods"
-                }
-                Some(WorkloadOwner::Agent) | None => "deletes all objects of the agent",
-            };
-            entry.rollout = Some(outlook.to_owned());
+            entry.rollout = Some(outlook_of_removal(before).to_owned());
         }
         let Some(agent) = &entry.after else { continue };
         if !input.loaded.desired.objects.contains_key(&entry.object) {
             entry.rollout = Some("keeps the agent, which is no longer in git".to_owned());
             continue;
         }
-        let outlook = match followed_deployment(agent).filter(|_| entry.action == SyncAction::Create) {
-            Some(key) => outlook_of_join(cluster, agent, &key, input).await,
-            None => outlook(&after, agent, input, clock.now()).await,
+        let outlook = match followed_deployment(agent) {
+            Some(key) if before.is_none_or(|before| is_in_place(before) != is_in_place(agent)) => {
+                outlook_of_join(cluster, agent, before, &key, input).await
+            }
+            Some(key) if is_in_place(agent) => Ok(outlook_in_place(&key)),
+            _ => outlook(&after, agent, input, clock.now()).await,
         };
         match outlook {
             Ok(outlook) => {
-                let before = live.objects.iter().find(|object| object.is_named_by(&entry.object));
                 let skipped = before.and_then(|before| skipped_edit(before, agent)).map(|edit| {
                     format!("; this skips the steps, and reaches all pods at once: {}; {}", edit.changes, edit.hint)
                 });
@@ -245,16 +238,39 @@ async fn add_outlooks(
     }
 }
 
-/// What a new `agent` does with the Deployment `key` that it follows.
+fn outlook_of_removal(agent: Option<&Object>) -> &'static str {
+    if agent.is_some_and(is_in_place) {
+        return "stops testing the workload, which stays unchanged";
+    }
+    match agent.map(WorkloadOwner::of) {
+        Some(WorkloadOwner::Source) => "ends the candidate, and leaves the Deployment with its last good version",
+        Some(WorkloadOwner::OtherTool) => {
+            "ends the candidate, and deletes stable once the followed Deployment has ready pods"
+        }
+        Some(WorkloadOwner::Agent) | None => "deletes all objects of the agent",
+    }
+}
+
+fn outlook_in_place(workload: &ObjectKey) -> String {
+    format!("tests each release of {workload}, which stays unchanged")
+}
+
+/// What an `agent` does with the workload `key`, if the agent is new or had another mode `before`.
 async fn outlook_of_join(
     cluster: &dyn Cluster,
     agent: &Object,
+    before: Option<&Object>,
     key: &ObjectKey,
     input: &DiffInput,
 ) -> Result<String, ClusterError> {
     let deployment = foreign(cluster, key).await?;
     Ok(match joined(cluster, agent, None, deployment.as_deref(), &input.source.options.rules).await? {
-        Ok(_) => format!("starts {} from the template of {key}, which stays unchanged", stable_name(agent)),
+        Err(why) if before.is_some() => format!("cannot switch yet: {why}"),
         Err(why) => format!("is not created yet: {why}"),
+        Ok(_) if !is_in_place(agent) => {
+            format!("starts {} from the template of {key}, which stays unchanged", stable_name(agent))
+        }
+        Ok(_) if before.is_some() => format!("{}; {}", outlook_of_removal(before), outlook_in_place(key)),
+        Ok(_) => outlook_in_place(key),
     })
 }

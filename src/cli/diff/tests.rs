@@ -691,3 +691,36 @@ async fn an_adoption_is_compared_before_the_crds_are_installed() {
     let text = fixture.diff().await.text(Paint::Plain);
     assert!(text.contains("git matches what runs") && !text.contains("refused"), "{text}");
 }
+
+#[tokio::test]
+async fn the_outlook_of_an_agent_in_place_promises_no_pods() {
+    let fixture = Fixture::new();
+    let labels = json!({"app": "bot"});
+    let pods = json!({"containers": [{"name": "bot", "image": "bot:1.0"}], "automountServiceAccountToken": false});
+    let deployment = json!({
+        "apiVersion": "apps/v1",
+        "kind": "Deployment",
+        "metadata": {"name": "support", "namespace": "shop"},
+        "spec": {"selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}, "spec": pods}},
+    });
+    let spec = json!({"selector": labels, "ports": [{"port": 8080}]});
+    let service = json!({"apiVersion": "v1", "kind": "Service", "metadata": deployment["metadata"], "spec": spec});
+    for object in [deployment, service] {
+        fixture.cluster.apply_as("helm", &Object::from_value(object).unwrap()).unwrap();
+    }
+    let outlook = async || fixture.diff().await.json().unwrap();
+    let write = |follow: &str| {
+        let header = AGENT.split("  facades").next().unwrap();
+        let reference = format!("{{kind: Deployment, name: support, follow: {{{follow}}}}}");
+        let rollout = "{preset: safe, steps: [{analysis: {templateName: smoke}}]}";
+        fixture.write("agent.yaml", &format!("{header}  workloadRef: {reference}\n  rollout: {rollout}\n"));
+    };
+    fixture.write("map.yaml", &map("kept", "1"));
+    write("inPlace: true");
+    assert!(outlook().await.contains("tests each release of Deployment"), "{}", outlook().await);
+    fixture.sync().await;
+    write("");
+    assert!(outlook().await.contains("starts support-stable from"), "{}", outlook().await);
+    fixture.remove("agent.yaml");
+    assert!(outlook().await.contains("stops testing the workload"), "{}", outlook().await);
+}

@@ -12,7 +12,7 @@ use super::report::DoctorCheck;
 use super::{conversations, crds, rights, routers, sessions};
 use crate::api;
 use crate::api::names::sources_config;
-use crate::api::workload::followed_deployment;
+use crate::api::workload::{followed_deployment, is_in_place};
 use crate::clock::{Clock, SystemClock};
 use crate::cluster::api_server::{AccessRight, ApiServer, ApiServerOptions, Connection};
 use crate::cluster::{ClusterError, ClusterReader as _};
@@ -130,6 +130,9 @@ async fn examine(
     for (tenant, mut needed) in rights::needed_rights(settings, server.default_namespace(), &added, &unused) {
         if !follows_any {
             needed.retain(|right| !rights::is_for_following(right, &added));
+        }
+        if !agents.is_empty() && agents.iter().all(|agent| is_in_place(agent)) {
+            needed.retain(|right| !rights::writes_workload(right));
         }
         let missing = match &tenant {
             Some(tenant) => missing(&server.as_user(tenant), &needed).await,

@@ -119,6 +119,7 @@ async fn examine(
         protocol: query.protocol_of(live)?,
         config_map: get_any(query.config_map(&agent.namespace)).await?,
         judge: get_any(query.judge_provider(&agent.namespace)).await?,
+        known_failures: None,
         waived_cases: BTreeSet::new(),
         draws: None,
         verdict: None,

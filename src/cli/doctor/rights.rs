@@ -224,6 +224,25 @@ pub(super) fn judge(user: &str, needed: usize, missing: &BTreeSet<AccessRight>) 
     checks
 }
 
+/// Whether the Helm value `rbac.writeWorkloads` grants this right.
+pub(super) fn writes_workload(right: &AccessRight) -> bool {
+    let resources = [
+        "deployments",
+        "destinationrules",
+        "horizontalpodautoscalers",
+        "httproutes",
+        "poddisruptionbudgets",
+        "pods/status",
+        "rolebindings",
+        "roles",
+        "scaledobjects",
+        "serviceaccounts",
+        "services",
+        "virtualservices",
+    ];
+    resources.contains(&right.resource.as_str()) && !is_read(right)
+}
+
 fn is_read(right: &AccessRight) -> bool {
     matches!(right.verb.as_str(), "get" | "list" | "watch")
 }

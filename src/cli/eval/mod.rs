@@ -96,7 +96,7 @@ pub struct EvalArgs {
 /// The released [`EvalArgs`], and later flags.
 #[derive(Debug, clap::Args)]
 #[command(args(setting_flags("eval")))]
-#[command(mut_arg("url", |arg| arg.required(false).required_unless_present("rendered").default_value("").hide_default_value(true)))]
+#[command(mut_arg("url", |arg| arg.required(false).required_unless_present_any(["rendered", "namespace", "yes"]).default_value("").hide_default_value(true)))]
 pub(crate) struct EvalCommand {
     #[command(flatten)]
     common: EvalArgs,
@@ -105,10 +105,10 @@ pub(crate) struct EvalCommand {
     #[arg(long, value_name = "FILE", conflicts_with_all = ["url", "baseline_url"])]
     rendered: Option<PathBuf>,
     /// With --rendered: namespace of the app [default: that of the manifests, or of the template]
-    #[arg(short, long, value_name = "NAME", conflicts_with = "url")]
+    #[arg(short, long, value_name = "NAME", conflicts_with = "url", requires = "rendered")]
     namespace: Option<String>,
     /// With --rendered: start the pod without asking; required without a terminal
-    #[arg(short, long, conflicts_with = "url")]
+    #[arg(short, long, conflicts_with = "url", requires = "rendered")]
     yes: bool,
     /// File containing the baseline's prompt, for the judge of a pairwise comparison
     #[arg(long, value_name = "FILE")]

@@ -130,6 +130,7 @@ fn plan_adoption(files: &TeamFiles<'_>, team: &TeamObjects, yaml: &YamlFiles) ->
     // In a second run, this explains more than the overlap with the first run's source.
     refuse_existing(root, new_files.iter().map(|file| &file.path))?;
     let source = values.add_source(new_source)?;
+    values.allow_workloads();
     values.allow(&source, &needs);
     values.grant(found.extra_kinds.iter().filter(|kind| !WORKLOAD_KINDS.contains(kind)));
     let of_policies = bypass_policies(found.deployment, &all, None, &mut values);
@@ -188,7 +189,8 @@ impl<'a> FoundDeployment<'a> {
         let links = DeploymentLinks::among(&Vec::from_iter(
             objects.iter().copied().filter(|object| object.namespace() == deployment.namespace()),
         ));
-        let (service, port) = choose_service(deployment.name(), &links, args)?;
+        let (service, port) =
+            choose_service(deployment.name(), links.linked_to(deployment.name(), Kind::SERVICE).collect(), args)?;
         let mut agent = Object::bare(&ObjectKey::agent(&deployment.agent_key()));
         agent.set(&["spec", "workloadRef", "service"], service);
         let parts = find_parts(&agent, &links)
@@ -211,7 +213,7 @@ impl<'a> FoundDeployment<'a> {
         let service = yaml_string(&self.service);
         let port = self.port.as_ref().map(|port| format!(", port: {port}")).unwrap_or_default();
         let workload = format!("workloadRef: {{ kind: Deployment, name: {name}, service: {service}{port} }}");
-        let pace = RolloutPace { share: pods.and_then(first_share), may_register_pods: true };
+        let pace = RolloutPace::Canary { share: pods.and_then(first_share), may_register_pods: true };
         agent_files(AGENT_FILE, self.deployment, &workload, pace, quality_gate, ingress)
     }
 

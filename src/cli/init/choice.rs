@@ -5,10 +5,11 @@ use std::io::{self, IsTerminal as _};
 use serde_json::Value;
 
 use super::InitArgs;
+use crate::api::workload::STATEFUL_SET;
 use crate::cli::commit::is_confirmed;
 use crate::cli::exit::{Failure, not_found, usage};
 use crate::cli::output::print_note;
-use crate::manifest::{DeploymentLinks, Diagnostic};
+use crate::manifest::Diagnostic;
 use crate::object::{Kind, Object};
 use crate::setup::layout::{DEPLOYERS, OTHER_WORKLOADS, why_unsupported};
 use crate::setup::prefer;
@@ -32,7 +33,7 @@ pub(super) fn choose_deployment<'a>(
         prefer(&mut found, |it| it.is_of(&Kind::DEPLOYMENT));
         prefer(&mut found, |it| it.namespace() == args.namespace);
     }
-    if !found.iter().any(|it| it.is_of(&Kind::DEPLOYMENT)) {
+    if !args.in_place && !found.iter().any(|it| it.is_of(&Kind::DEPLOYMENT)) {
         found.truncate(1);
     }
     let label = |it: &&Object| {
@@ -42,9 +43,13 @@ pub(super) fn choose_deployment<'a>(
     let Some(chosen) = choose(what, found, label, "--deployment NAME")? else {
         let named = args.deployment.as_ref().map(|name| format!(" {name:?}")).unwrap_or_default();
         let error = diagnostics.iter().find(|it| it.is_error()).map(|it| format!("\n{}", it.render()));
-        return Err(not_found(format!("no valid Deployment{named} found{}", error.unwrap_or_default())));
+        let failure = not_found(format!("no valid Deployment{named} found{}", error.unwrap_or_default()));
+        if args.follow && args.rendered.is_none() {
+            return Err(failure.hint(&format!("the namespace is {:?}; select another one with -n", args.namespace)));
+        }
+        return Err(failure);
     };
-    if chosen.is_of(&Kind::DEPLOYMENT) {
+    if chosen.is_of(&Kind::DEPLOYMENT) || args.in_place && chosen.is_of(&STATEFUL_SET) {
         return Ok(chosen);
     }
     Err(not_found(format!("{} is no Deployment, so nothing was written", label(&chosen)))
@@ -54,10 +59,9 @@ pub(super) fn choose_deployment<'a>(
 /// `workloadRef.service` and `workloadRef.port`. The port is `None` if it is the first one.
 pub(super) fn choose_service(
     deployment: &str,
-    links: &DeploymentLinks<'_>,
+    mut services: Vec<&Object>,
     args: &InitArgs,
 ) -> Result<(Option<String>, Option<Value>), Failure> {
-    let mut services = Vec::from_iter(links.linked_to(deployment, Kind::SERVICE));
     services.retain(|it| args.service.as_deref().is_none_or(|name| it.name() == name));
     prefer(&mut services, |it| it.spec()["clusterIP"] != "None");
     prefer(&mut services, |it| it.name() == deployment);

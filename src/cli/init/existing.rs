@@ -10,7 +10,7 @@ use super::quality_gate::{RunningApp, TestSubject};
 use super::rerun;
 use super::surroundings::read_live;
 use crate::api::preset::rollout_of;
-use crate::api::workload::{account_of, stable_name};
+use crate::api::workload::{account_of, followed_deployment, stable_name};
 use crate::api::{AgentRuntime, Rollout, Step};
 use crate::cli::common::connect::connection;
 use crate::cli::exit::{ExitStatus, Failure, not_found, usage};
@@ -68,7 +68,9 @@ pub(super) fn plan(
     }
     let mut objects = plain_objects(yaml, namespace);
     let deployment = |objects: &[Arc<Object>], name: &str| {
-        objects.iter().find(|object| object.key() == ObjectKey::new(Kind::DEPLOYMENT, namespace, name)).cloned()
+        let kind = followed_deployment(&agent).map_or(Kind::DEPLOYMENT, |key| key.kind);
+        let key = ObjectKey::new(kind, namespace, name);
+        objects.iter().find(|object| object.is_named_by(&key)).cloned()
     };
     let mut owner = deployment(&objects, name);
     if owner.is_none() && args.quality_gate.searches_prompt() && agent.at("/spec/workloadRef").is_some() {
@@ -131,8 +133,7 @@ pub(super) fn listed_in_kustomization(
 
 /// A followed `agent` with the template of its Deployment, by which its pods are found.
 fn with_pods(agent: &Object, deployment: &Object, objects: &[Arc<Object>]) -> Option<Object> {
-    agent.at("/spec/workloadRef/follow")?;
-    let followed = ObjectKey::new(Kind::DEPLOYMENT, agent.namespace(), agent.name());
+    let followed = followed_deployment(agent)?;
     let followed = objects.iter().find(|object| object.key() == followed).map_or(deployment, AsRef::as_ref);
     let service_accounts = Vec::from_iter(account_of(&followed.spec()["template"]).map(str::to_owned));
     join(agent, followed, objects, &Rules { service_accounts, ..Rules::default() }).ok()

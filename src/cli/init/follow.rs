@@ -13,8 +13,11 @@ use super::quality_gate::{RunningApp, TestSubject};
 use super::rerun;
 use super::surroundings::{read_live, source_of_clone, tool_namespaces, with_mesh_of_repository};
 use crate::api::deploy_tool::DeployTool;
-use crate::api::names::WORKLOAD_LABEL;
-use crate::api::workload::{AUTOSCALER_KINDS, account_of, floating_tags, service_key, stable_name, unpinnable_images};
+use crate::api::names::{REVISION_ANNOTATION, WORKLOAD_LABEL};
+use crate::api::siblings::workload_name;
+use crate::api::workload::{
+    AUTOSCALER_KINDS, STATEFUL_SET, account_of, floating_tags, is_in_place, service_key, stable_name, unpinnable_images,
+};
 use crate::cli::common::connect::connection;
 use crate::cli::common::exit::{ExitStatus, Failure, usage};
 use crate::cli::common::output::{print_note, to_yaml};
@@ -22,12 +25,13 @@ use crate::cli::common::rendered::read_rendered;
 use crate::ids::AgentKey;
 use crate::manifest::rules::Rules;
 use crate::manifest::workload::DeploymentLinks;
-use crate::manifest::workload::followed::join;
+use crate::manifest::workload::followed::{check_canaries, join, serves_pods_of};
 use crate::object::{ImageRef, Kind, Object, ObjectKey};
 use crate::settings::{Environment, GivenSettings};
 use crate::setup::advice::{helm_arguments, install_steps, pre_stop_note, two_version_notes};
 use crate::setup::agent::{RolloutPace, SCALED_PODS, agent_files, first_share};
 use crate::setup::files::{PlannedFile, file_with, in_directory, kinds_in, plain_objects, refuse_existing};
+use crate::setup::in_place;
 use crate::setup::istio::IngressSetup;
 use crate::setup::layout::{OWN_DIRECTORY, below, files_in};
 use crate::setup::policies::bypass_policies;
@@ -105,10 +109,18 @@ pub(super) fn plan(
     }
     refuse_existing(team.root, [&file])?;
     let quality_gate = args.quality_gate.discover(&subject)?;
-    let ingress = IngressSetup::find(&service_key(&app.joined), &neighbours.objects, &values);
-    let pace = RolloutPace {
-        share: first_share(app.pods.max(2)),
-        may_register_pods: args.rendered.is_some() || neighbours.may_register_pods(),
+    let ingress = if args.in_place {
+        IngressSetup::default()
+    } else {
+        IngressSetup::find(&service_key(&app.joined), &neighbours.objects, &values)
+    };
+    let pace = if args.in_place {
+        RolloutPace::InPlace
+    } else {
+        RolloutPace::Canary {
+            share: first_share(app.pods.max(2)),
+            may_register_pods: args.rendered.is_some() || neighbours.may_register_pods(),
+        }
     };
     let manifests = agent_files(&name, app.deployment, &app.workload()?, pace, &quality_gate.gate, &ingress);
 
@@ -122,11 +134,22 @@ pub(super) fn plan(
     if installed.is_none() {
         values.request_neighbours_role();
     }
-    let mut notes = findings(app.deployment, app.autoscaler, &app.paths, access);
+    if installed.is_none() || app.deployment.is_of(&STATEFUL_SET) {
+        values.request_stateful_sets_role();
+    }
+    if !args.in_place {
+        values.allow_workloads();
+    } else if installed.is_none() {
+        values.deny_workloads();
+    }
+    let mut notes = findings(app.deployment, &app.paths, access);
+    if !args.in_place {
+        notes.extend(canary_findings(app.deployment, app.autoscaler));
+    }
     if !app.unconfirmed_paths.is_empty() {
         notes.push(format!(
             "does your tool deploy the app from {}? Serin could not confirm that; \
-             add the right files to `revertPaths` in the agent and in {VALUES_FILE}",
+             add the right files to `revertPaths` in the agent, and add it to the source in {VALUES_FILE}",
             some_of(&app.unconfirmed_paths)
         ));
     }
@@ -136,15 +159,21 @@ pub(super) fn plan(
              add the file that sets it"
         ));
     }
-    notes.extend(two_version_notes(app.deployment, &neighbours.objects));
+    let notes_of_mode = if args.in_place { in_place::notes } else { two_version_notes };
+    notes.extend(notes_of_mode(app.deployment, &neighbours.objects));
     let mut rules = Rules::default();
     let isolation = neighbours.check(&app.joined, rules.test_traffic()).isolation;
     notes.extend(bypass_policies(app.deployment, &neighbours.objects, isolation, &mut values));
     rules.forwards_ports = values.forwards_ports();
-    notes.extend(neighbours.check(&app.joined, rules.test_traffic()).warnings);
+    if !args.in_place {
+        notes.extend(neighbours.check(&app.joined, rules.test_traffic()).warnings);
+    }
     notes.extend(ingress.notes);
     notes.extend(quality_gate.gate.guess_note());
-    if access == TokenAccess::ReadOnly {
+    if args.in_place && quality_gate.gate.questions.is_some() {
+        notes.push(in_place::UNGRADED_QUESTIONS.to_owned());
+    }
+    if access == TokenAccess::ReadOnly && !args.in_place {
         notes.push(format!(
             "with a read-only token, Serin rolls back the traffic, and you revert the commit; for automatic reverts, \
              give the token write access, remove `decisions` and `statusBranch` from {VALUES_FILE}, and upgrade Serin"
@@ -163,15 +192,19 @@ pub(super) fn plan(
         new_files.push(values.into_new_file("# Serin's Helm values.\n")?);
     }
 
-    let key = team.replica_key(app.deployment, &app.paths, &app.unconfirmed_paths);
-    if key.is_none() {
-        notes.extend(team.chart_failures(app.deployment, &(&app.paths | &app.unconfirmed_paths)));
-    }
-    let scale_down = how_to_scale_down(key, team.has_fixed_replicas(&app.paths), app.deployment, app.autoscaler);
-    let next_steps = ingress.first_step
-        + &next_steps(&agent, &file, installation, access, &scale_down)
-        + &verdict_step(app.deployment)
-        + &trial_step(&agent, &file);
+    let next_steps = if args.in_place {
+        steps_in_place(app.deployment, &file, installation, access)
+    } else {
+        let key = team.replica_key(app.deployment, &app.paths, &app.unconfirmed_paths);
+        if key.is_none() {
+            notes.extend(team.chart_failures(app.deployment, &(&app.paths | &app.unconfirmed_paths)));
+        }
+        let scale_down = how_to_scale_down(key, team.has_fixed_replicas(&app.paths), app.deployment, app.autoscaler);
+        ingress.first_step
+            + &next_steps(&agent, &file, installation, access, &scale_down)
+            + &verdict_step(app.deployment)
+            + &trial_step(&agent, &file)
+    };
     let check = PlannedCheck::Source { name: source.name };
     Ok(InitPlan { agent, directory, new_files, edited_files, notes, check, next_steps, trial: quality_gate.trial })
 }
@@ -202,21 +235,29 @@ impl<'a> FoundApp<'a> {
             // A database in the namespace must not make the choice ambiguous.
             workloads.retain(|object| {
                 object.is_of(&Kind::DEPLOYMENT)
-                    || object.kind().kind == "StatefulSet" && !names_data_store(ImageRef::parse(&image_of(object)).name)
+                    || object.is_of(&STATEFUL_SET) && !names_data_store(ImageRef::parse(&image_of(object)).name)
             });
         }
         let deployment = choose_deployment(&workloads, &[], args)?;
         objects.retain(|object| object.namespace() == deployment.namespace());
         let links = DeploymentLinks::among(&objects);
         let agent = deployment.agent_key();
-        let (service, port) = choose_service(&agent.name, &links, args)?;
+        let services = objects.iter().copied().filter(|object| serves_pods_of(object, deployment));
+        let (service, port) = choose_service(&agent.name, services.collect(), args)?;
+        let follow = if args.in_place { json!({"inPlace": true}) } else { json!({"checkRelease": true}) };
         let mut manifest = Object::bare(&ObjectKey::agent(&agent));
         manifest.set(
             &["spec", "workloadRef"],
-            json!({"kind": "Deployment", "name": agent.name, "service": service, "port": port, "follow": {}}),
+            json!({"kind": deployment.kind().kind, "name": agent.name, "service": service, "port": port, "follow": follow}),
         );
-        let accounts = Vec::from_iter(account_of(&deployment.spec()["template"]).map(str::to_owned));
+        // In place, Serin creates no pod that could use the ServiceAccount.
+        let account = if args.in_place { None } else { account_of(&deployment.spec()["template"]) };
+        let accounts = Vec::from_iter(account.map(str::to_owned));
         let rules = Rules { service_accounts: accounts.clone(), ..Rules::default() };
+        if !args.in_place {
+            check_canaries(deployment, all, &rules)
+                .map_err(|why| Failure::message(ExitStatus::Findings, why).hint(in_place::OFFER))?;
+        }
         let joined =
             join(&manifest, deployment, all, &rules).map_err(|why| Failure::message(ExitStatus::Findings, why))?;
 
@@ -227,6 +268,7 @@ impl<'a> FoundApp<'a> {
             if is_known { proposed } else { ask_about(proposed)? };
         let autoscaler = AUTOSCALER_KINDS.into_iter().rev().find_map(|kind| links.linked_to(&agent.name, kind).next());
         let (runtime, pods) = scale_of(deployment, autoscaler);
+        let runtime = if args.in_place { Value::Null } else { runtime };
         manifest.merge(&json!({"spec": {"workloadRef": {"follow": {"revertPaths": paths}}, "runtime": runtime}}));
         manifest.remove_nulls();
         Ok(Self { deployment, autoscaler, manifest, joined, pods, accounts, paths, unconfirmed_paths })
@@ -237,6 +279,9 @@ impl<'a> FoundApp<'a> {
         let part = |field: &str| {
             to_yaml(&json!({field: self.manifest.spec()[field]})).map(|text| text.trim_end().replace('\n', "\n  "))
         };
+        if is_in_place(&self.manifest) {
+            return part("workloadRef");
+        }
         Ok(format!("{}\n  {}", part("workloadRef")?, part("runtime")?))
     }
 
@@ -295,13 +340,9 @@ fn trial_step(AgentKey { namespace, name }: &AgentKey, file: &str) -> String {
     )
 }
 
-fn next_steps(agent: &AgentKey, file: &str, installed: Installed, access: TokenAccess, scale_down: &str) -> String {
-    let wait = match access {
-        TokenAccess::ReadOnly => format!("serin wait {agent} --in-cluster"),
-        TokenAccess::Write => "serin wait".to_owned(),
-    };
+fn first_steps(file: &str, installed: Installed, access: TokenAccess) -> String {
     let push = format!("Commit the new files, and push. Only Serin may apply the directory of {file}.");
-    let first_steps = if installed == Installed::WithSource {
+    if installed == Installed::WithSource {
         // A running source would refuse the agent until it has the new values.
         format!(
             "1. Allow the new agent. Serin refuses it until its pod has the values, about a minute later:\n     \
@@ -311,7 +352,38 @@ fn next_steps(agent: &AgentKey, file: &str, installed: Installed, access: TokenA
         )
     } else {
         format!("1. {push}\n2. {}", install_steps(installed != Installed::No, access))
+    }
+}
+
+fn steps_in_place(workload: &Object, file: &str, installed: Installed, access: TokenAccess) -> String {
+    let agent = workload.agent_key();
+    let release = match DeployTool::of(workload) {
+        Some(DeployTool::Flux(_) | DeployTool::ArgoCd(_)) => "After each push, wait for the verdict:".to_owned(),
+        Some(DeployTool::Helm) | None => format!(
+            "After each deployment, name its commit, and wait for the verdict:\n     \
+             kubectl annotate {} -n {} --overwrite {REVISION_ANNOTATION}=$(git rev-parse HEAD)",
+            workload_name(workload).to_lowercase(),
+            agent.namespace
+        ),
     };
+    format!(
+        "To test each release, in the root of the repository:\n{}\n\
+         3. Wait for the first test:\n     \
+            serin wait {agent} --in-cluster --timeout 10m\n\
+         4. {release}\n     \
+            serin wait {agent} --in-cluster --commit HEAD --timeout 10m\n\
+         5. For reverts as pull requests, see docs/guides/in-place.md.\n\n\
+         Next, adapt the tests in {file} to your agent. Only their assertions and rubrics find a wrong answer.\n",
+        first_steps(file, installed, access)
+    )
+}
+
+fn next_steps(agent: &AgentKey, file: &str, installed: Installed, access: TokenAccess, scale_down: &str) -> String {
+    let wait = match access {
+        TokenAccess::ReadOnly => format!("serin wait {agent} --in-cluster"),
+        TokenAccess::Write => "serin wait".to_owned(),
+    };
+    let first_steps = first_steps(file, installed, access);
     format!(
         "To guard each release, in the root of the repository:\n{first_steps}\n\
          3. Wait until Serin's pods serve beside yours. Continue only if this succeeds:\n     \
@@ -342,12 +414,7 @@ fn scale_of(deployment: &Object, autoscaler: Option<&Object>) -> (Value, u32) {
     (json!({"replicas": deployment.spec()["replicas"], "autoscaling": autoscaling}), SCALED_PODS)
 }
 
-fn findings(
-    deployment: &Object,
-    autoscaler: Option<&Object>,
-    paths: &BTreeSet<String>,
-    access: TokenAccess,
-) -> Vec<String> {
+fn findings(deployment: &Object, paths: &BTreeSet<String>, access: TokenAccess) -> Vec<String> {
     let condition = if access == TokenAccess::ReadOnly { "once you allow reverts, " } else { "" };
     let tool = DeployTool::of(deployment).map_or("your tool", |tool| tool.name());
     let mut found = vec![format!("{tool} keeps applying {}", deployment.key())];
@@ -361,7 +428,11 @@ fn findings(
              to add files, or to exclude those of other environments, see \"Add an app\" in docs/guides/follow.md"
         ),
     });
-    found.extend(autoscaler.map(|object| match object.is_of(&Kind::SCALED_OBJECT) {
+    found
+}
+
+fn canary_findings(deployment: &Object, autoscaler: Option<&Object>) -> Vec<String> {
+    let mut found = Vec::from_iter(autoscaler.map(|object| match object.is_of(&Kind::SCALED_OBJECT) {
         true => format!("copy the limits and triggers of {} to `runtime.autoscaling`", object.key()),
         false => format!(
             "`runtime.autoscaling` has the limits and the utilization targets of {}, and no other metric or behavior",

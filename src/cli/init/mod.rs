@@ -38,6 +38,7 @@ use crate::setup::repository::TeamRepository;
 pub(super) const EXAMPLES: &str = "\
 Examples:
   serin init --follow -n shop                  keep Argo CD, Flux or Helm (recommended)
+  serin init --follow --in-place -n shop       test each release afterwards, and change no workload
   serin init                                   let Serin apply the chart, kustomization or manifests
   serin init deploy/bot -n shop -f prod.yaml   use a chart, with the flags from helm install
   serin init overlays/prod --deployment bot    select one of several Deployments
@@ -52,6 +53,10 @@ pub(crate) struct InitArgs {
     /// the agent's revertPaths
     #[arg(long, conflicts_with_all = ["skip", "release", "set", "helm_skip_kind"])]
     follow: bool,
+    /// With --follow: leave the Deployment or StatefulSet as it is, and test it after each release.
+    /// Users get each release first
+    #[arg(long, requires = "follow", conflicts_with = "prometheus")]
+    in_place: bool,
     /// With --follow: write values for a read-only git token. Serin rolls back, and you revert
     #[arg(long, requires = "follow")]
     read_only: bool,

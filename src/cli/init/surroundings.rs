@@ -7,6 +7,7 @@ use std::sync::Arc;
 use crate::api::deploy_tool::{DeployTool, ToolStatus, application_kind};
 use crate::api::neighbours::{Neighbours, kinds_for_init};
 use crate::api::routing::istio_hosts::ROOT_NAMESPACES;
+use crate::api::workload::TESTED_KINDS;
 use crate::cli::common::connect::{cluster_failure, connect, connection, with_cluster_timeout};
 use crate::cli::common::exit::Failure;
 use crate::cli::common::runtime::single_thread_runtime;
@@ -38,7 +39,6 @@ pub(super) fn read_live(
     runtime.block_on(with_cluster_timeout(async {
         let cluster = connect(&connection(given, environment)).await?;
         let mut objects = cluster.list(&Kind::DEPLOYMENT, Some(namespace)).await.map_err(cluster_failure)?;
-        objects.extend(read_releases(&cluster, &objects).await);
         objects.extend(cluster.list(&Kind::SERVICE, Some(namespace)).await.map_err(cluster_failure)?);
         objects.extend(cluster.list(&Kind::CONFIG_MAP, Some(namespace)).await.unwrap_or_default());
         // The others may not be installed, or not readable for this user.
@@ -47,6 +47,9 @@ pub(super) fn read_live(
             let listed = cluster.list(&kind, Some(namespace)).await;
             add_listed(&mut neighbours, kind, listed);
         }
+        let workloads = neighbours.objects.iter().filter(|object| TESTED_KINDS.contains(&object.kind()));
+        let releases = read_releases(&cluster, &Vec::from_iter(workloads.cloned())).await;
+        neighbours.objects.extend(releases);
         add_mesh(&cluster, namespace, &mut neighbours).await;
         Ok(neighbours)
     }))

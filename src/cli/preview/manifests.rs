@@ -86,7 +86,11 @@ impl PreviewedManifests {
         let of_packs = referents.iter().filter_map(|referent| self.packs.get(referent)).flatten();
         let named = referents.iter().filter_map(|referent| match referent {
             Referent::Object(key) => Some(key),
-            Referent::Pack(..) | Referent::Pods(_) | Referent::DeletedPods(_) | Referent::Neighbours(_) => None,
+            Referent::Pack(..)
+            | Referent::Pods(_)
+            | Referent::DeletedPods(_)
+            | Referent::Neighbours(_)
+            | Referent::Siblings(..) => None,
         });
         let own = ObjectKey::agent(agent);
         let keys: BTreeSet<&ObjectKey> = of_packs.chain(named).chain([&own]).collect();

@@ -3,12 +3,12 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::api::workload::{followed_deployment, main_container};
+use crate::api::workload::{TESTED_KINDS, followed_deployment, main_container};
 use crate::cli::common::exit::Failure;
 use crate::cli::common::rendered::read_rendered;
 use crate::manifest::rules::Rules;
 use crate::manifest::workload::followed::join;
-use crate::object::{ImageRef, Kind, Object};
+use crate::object::{ImageRef, Object};
 
 const NO_BASELINE: &str =
     "the preview assumes that the rendered pods differ from stable; to compare, add --rendered-before";
@@ -61,7 +61,7 @@ impl RenderedObjects {
 fn with_stable_tag(object: &Arc<Object>) -> Arc<Object> {
     let (mut object, pointer) =
         (Object::clone(object), format!("/template{}/image", main_container(&object.spec()["template"])));
-    if object.is_of(&Kind::DEPLOYMENT)
+    if TESTED_KINDS.contains(&object.kind())
         && let Some(image) = object.fields_mut().get_mut("spec").and_then(|it| it.pointer_mut(&pointer))
     {
         *image = format!("{}:current", ImageRef::parse(image.as_str().unwrap_or_default()).repository).into();

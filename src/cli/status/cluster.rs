@@ -54,6 +54,7 @@ impl LiveAgents {
             if let Shown::Agent(view) = &mut agents.shown
                 && let (Some(counts), AgentKey { namespace, name }) = (&mut view.pods, &view.status.agent)
                 && let Ok(Some(live)) = server.get(&ObjectKey::agent(&view.status.agent)).await
+                && !view.status.is_in_place()
                 && let Ok(pods) =
                     server.list_labelled(&Kind::POD, Some(namespace), (workload_kind(&live).pod_label(), name)).await
             {

@@ -4,6 +4,7 @@ use jiff::Timestamp;
 
 use crate::api::conditions::Reason;
 use crate::api::names::candidate_deployment;
+use crate::api::workload::TESTED_KINDS;
 use crate::decision::RollbackReason;
 use crate::report::status::AgentStatus;
 use crate::report::times::moment;
@@ -11,6 +12,7 @@ use crate::report::view::AgentView;
 use crate::rollout::PhaseName;
 use crate::rollout::state::candidates::RejectedCandidate;
 use crate::rollout::state::followed::DeployRecord;
+use crate::rollout::status::details::RevertState;
 use crate::text::{one_line, without_controls};
 
 pub(super) fn lead(view: &AgentView, now: Timestamp) -> Vec<[String; 2]> {
@@ -51,6 +53,9 @@ fn traffic(view: &AgentView) -> Option<String> {
     if status.stable_version.is_none() || status.has_outage() || view.pods.is_some_and(|pods| pods.total().ready == 0) {
         return None;
     }
+    if status.is_in_place() {
+        return Some("your workload's own pods; in place, users get each release before its tests".to_owned());
+    }
     let split = match status.rollout.as_ref().map_or(0, |rollout| rollout.delivered_weight.percent()) {
         0 => "100% stable".to_owned(),
         100 => "100% candidate".to_owned(),
@@ -69,6 +74,8 @@ fn after_rejection(status: &AgentStatus, rejected: &RejectedCandidate) -> Vec<St
     }
     if status.deploy_record().is_some_and(DeployRecord::is_reverted) {
         steps.push("git pull, and deploy the revert unless your tool does that".to_owned());
+    } else if status.is_in_place() && matches!(status.details.revert, Some(RevertState::Blocked { .. })) {
+        steps.push("to go back, merge or commit the revert, and deploy it".to_owned());
     }
     let has_failed = matches!(rejected.reason, RollbackReason::AnalysisFailed | RollbackReason::PodUnhealthy);
     let explanation = rejected.explanation.as_ref().filter(|_| has_failed);
@@ -80,7 +87,10 @@ fn after_rejection(status: &AgentStatus, rejected: &RejectedCandidate) -> Vec<St
     }
     if status.can_retry() {
         steps.push(format!("to try the same version again: serin retry {agent}"));
-        if explanation.is_some_and(|explanation| !explanation.has_cases) {
+        // If a sibling has failed, the cause has its `KIND/NAME`.
+        let is_of_canary = !status.is_in_place()
+            && !TESTED_KINDS.iter().any(|kind| rejected.cause().contains(&format!("{}/", kind.kind)));
+        if is_of_canary && explanation.is_some_and(|explanation| !explanation.has_cases) {
             let logs = format!("kubectl -n {} logs deploy/{}", agent.namespace, candidate_deployment(&agent.name));
             steps.push(format!("during that retry, to read its logs: {logs}"));
         }

@@ -246,7 +246,11 @@ fn answer_rows(answers: &QuotedAnswers) -> impl Iterator<Item = [String; 2]> {
 
 fn decision_cells(view: &AgentView, decision: &DecisionView, now: Timestamp) -> [String; 4] {
     let reason = decision.reason.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default();
-    let what = format!("  {} {}{reason}", decision.outcome, view.name_of(decision));
+    let what = format!(
+        "  {} {}{reason}",
+        view.status.outcome_word(&decision.outcome, decision.reason.as_deref()),
+        view.name_of(decision)
+    );
     let commit = decision.commit.as_ref().map(|commit| commit.short().to_owned()).unwrap_or_default();
     [what, moment(decision.at, now), commit, decision.subject.clone().unwrap_or_default()]
 }

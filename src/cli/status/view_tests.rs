@@ -568,6 +568,7 @@ fn history(rollout: &str, steps: &[(usize, &str)], ended: Option<&str>) -> Rollo
         detail: None,
         name: None,
         cause: None,
+        in_place: false,
         start: None,
         agent: AgentKey::new("shop", "support"),
         rollout: RolloutId::new(rollout),

@@ -9,9 +9,10 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::named_commit::{NamedCommit, deployment_key, unfetched_commit_note};
+use super::named_commit::{NamedCommit, unfetched_commit_note};
+use super::siblings::{REPORTING_TIME, unobserved_sibling};
 use super::{WaitArgs, not_found};
-use crate::api::workload::followed_deployment;
+use crate::api::workload::{TESTED_KINDS, checks_release, followed_deployment};
 use crate::cli::common::connect::{cluster_failure, with_cluster_timeout};
 use crate::cli::common::selection::Selection;
 use crate::cli::common::switched_agent::SwitchedAgent;
@@ -20,7 +21,7 @@ use crate::cli::output::{print_note, print_result};
 use crate::object::{Object, ObjectKey};
 use crate::reconcile::follow::live::release_id;
 use crate::report::commit_result::ChangeResult;
-use crate::report::release_result::{AwaitedRelease, ReleaseWait, recent_commits, undeployed_commit_note};
+use crate::report::release_result::{AwaitedRelease, ReleaseWait, last_commit_note, recent_commits};
 use crate::rollout::input::deployed::ReleaseId;
 use crate::settings::{Environment, GivenSettings};
 use crate::text::one_line;
@@ -49,7 +50,17 @@ pub(super) fn run(
         let mut is_failing = false;
         let mut applied_at = started;
         loop {
-            let result = poller.result(&mut seen).await?;
+            let mut result = poller.result(&mut seen).await?;
+            if let Some(live) = seen.agent.as_deref().filter(|live| checks_release(live))
+                && matches!(result, ChangeResult::Live(_) | ChangeResult::Failed(_))
+            {
+                let reporting_time = args.timeout.map_or(REPORTING_TIME, |timeout| timeout.min(REPORTING_TIME));
+                if let Some(sibling) = unobserved_sibling(&agent, live).await {
+                    result = ChangeResult::Pending(format!("waiting for Serin to observe the change of {sibling}"));
+                } else if commit.is_none() && started.elapsed() < reporting_time {
+                    result = ChangeResult::Pending("waiting for Serin to observe this release".to_owned());
+                }
+            }
             // A hook gets `Replaced` at once if it has seen its release in progress.
             let may_be_outdated = match result {
                 ChangeResult::NotApplied(_) => true,
@@ -80,7 +91,7 @@ pub(super) fn run(
                 if commit.is_none()
                     && let Some(live) = seen.agent.as_deref()
                     && let Some(note) =
-                        unfetched_commit_note(&environment.current_dir, live).or_else(|| undeployed_commit_note(live))
+                        unfetched_commit_note(&environment.current_dir, live).or_else(|| last_commit_note(live, &shown))
                 {
                     print_note(&format!("note: {}", one_line(&note)));
                 }
@@ -129,10 +140,10 @@ impl VerdictPoller<'_> {
                 return Ok(ChangeResult::Pending("waiting for Serin to fetch the retry".to_owned()));
             }
         } else if has_passed && is_newest && *change != commit.hash {
-            if commit.is_ahead_of_tool(self.agent).await {
+            if commit.is_ahead_of_tool(self.agent, &seen.workload).await {
                 return Ok(ChangeResult::Pending(format!("waiting for your tool to deploy commit {:.7}", commit.hash)));
             }
-        } else if !self.wait.is_commit_unknown(live) || !commit.is_named_by_tool(self.agent).await {
+        } else if !self.wait.is_commit_unknown(live) || !commit.is_named_by_tool(self.agent, &seen.workload).await {
             return Ok(result);
         }
         // The tool has the commit, so a release that is read now has it too.
@@ -148,16 +159,29 @@ impl VerdictPoller<'_> {
 }
 
 struct LiveRelease {
+    workload: ObjectKey,
     /// `None`: Deployment not found.
     release: Option<ReleaseId>,
     agent: Option<Arc<Object>>,
 }
 
 async fn read(agent: &SwitchedAgent) -> Result<LiveRelease, Failure> {
-    let deployment = deployment_key(agent);
-    let release = async { release_id(&agent.server, &deployment).await.map_err(cluster_failure) };
-    let release = with_cluster_timeout(release).await?;
-    Ok(LiveRelease { release, agent: agent.get(&ObjectKey::agent(&agent.key)).await? })
+    let live = agent.get(&ObjectKey::agent(&agent.key)).await?;
+    let workload = match live.as_deref().and_then(followed_deployment) {
+        Some(workload) => workload,
+        None => guess_workload(agent).await,
+    };
+    let release =
+        with_cluster_timeout(async { release_id(&agent.server, &workload).await.map_err(cluster_failure) }).await?;
+    Ok(LiveRelease { workload, release, agent: live })
+}
+
+/// The workload of an agent that does not exist yet.
+async fn guess_workload(agent: &SwitchedAgent) -> ObjectKey {
+    let [deployment, stateful_set] =
+        TESTED_KINDS.map(|kind| ObjectKey::new(kind, &agent.key.namespace, &agent.key.name));
+    let exists = async |key| matches!(agent.get(key).await, Ok(Some(_)));
+    if !exists(&deployment).await && exists(&stateful_set).await { stateful_set } else { deployment }
 }
 
 fn awaited_release(
@@ -177,7 +201,7 @@ fn awaited_release(
         (None, Some(release)) => AwaitedRelease::Live(release.clone()),
         (None, None) => {
             return Err(not_found(
-                format!("Deployment \"{key}\" not found"),
+                format!("{} \"{key}\" not found", seen.workload.kind.kind),
                 "check the name, or deploy the app first",
             ));
         }

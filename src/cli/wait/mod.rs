@@ -7,6 +7,7 @@ mod changes;
 mod in_cluster;
 mod named_commit;
 mod replay;
+mod siblings;
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -12,7 +12,7 @@ use crate::cli::common::switched_agent::SwitchedAgent;
 use crate::cli::exit::{Failure, usage};
 use crate::cli::output::print_note;
 use crate::decision::by_hand::ManualOutcome;
-use crate::object::{Kind, Object, ObjectKey};
+use crate::object::{Object, ObjectKey};
 use crate::reconcile::follow::live::applier_of;
 use crate::report::release_result::recent_commits;
 
@@ -81,13 +81,12 @@ impl NamedCommit {
 
     /// Whether Flux or Argo CD is known to lack this commit. It can change the pods from outside of
     /// `revertPaths`, for example in a shared base.
-    pub(super) async fn is_ahead_of_tool(&self, agent: &SwitchedAgent) -> bool {
-        let key = deployment_key(agent);
-        let (Some(clone), Ok(Some(deployment))) = (&self.clone, agent.get(&key).await) else { return false };
+    pub(super) async fn is_ahead_of_tool(&self, agent: &SwitchedAgent, key: &ObjectKey) -> bool {
+        let (Some(clone), Ok(Some(deployment))) = (&self.clone, agent.get(key).await) else { return false };
         let Some(release) = applier_of(&agent.server, &deployment, &[]).await else { return false };
         let tool = ToolStatus(&release);
         let revisions = if tool.is_in_sync() { tool.applied() } else { tool.attempted() };
-        let parts = VersionParts { deployment: key, config_maps: BTreeSet::new(), has_hook: false };
+        let parts = VersionParts { deployment: key.clone(), config_maps: BTreeSet::new(), has_hook: false };
         let is_applying = tool.activity(&parts).phase == ToolPhase::Applying;
         // Another source of an Application can be pinned to an earlier commit.
         let hashes = Vec::from_iter(revisions.iter().filter_map(ToolRevision::hash));
@@ -97,8 +96,8 @@ impl NamedCommit {
 
     /// Whether the tool has applied this very commit. Without the history, nothing else shows that
     /// a commit outside of `revertPaths` is deployed.
-    pub(super) async fn is_named_by_tool(&self, agent: &SwitchedAgent) -> bool {
-        let Ok(Some(deployment)) = agent.get(&deployment_key(agent)).await else { return false };
+    pub(super) async fn is_named_by_tool(&self, agent: &SwitchedAgent, key: &ObjectKey) -> bool {
+        let Ok(Some(deployment)) = agent.get(key).await else { return false };
         let applied = if let Some(revision) = deployment.annotation(REVISION_ANNOTATION) {
             vec![ToolRevision::new(revision)]
         } else {
@@ -125,10 +124,6 @@ fn last_change_in(clone: &UserClone, revision: &str, agent: &Object) -> Result<S
     let mut arguments = vec!["rev-list", "-1", "--first-parent", revision, "--"];
     arguments.extend(paths.iter().map(String::as_str));
     clone.read(&arguments)
-}
-
-pub(super) fn deployment_key(agent: &SwitchedAgent) -> ObjectKey {
-    ObjectKey::new(Kind::DEPLOYMENT, &agent.key.namespace, &agent.key.name)
 }
 
 fn is_ancestor(clone: &UserClone, earlier: &str, later: &str) -> bool {

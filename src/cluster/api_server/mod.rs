@@ -42,6 +42,7 @@ use tokio::task::JoinSet;
 use super::{ClusterError, ClusterReader, one_or_all, with_text};
 use crate::api::names::WORKLOAD_LABEL;
 use crate::api::neighbours::{ROUTE_NEIGHBOURS, watched_neighbours};
+use crate::api::workload::STATEFUL_SET;
 use crate::manifest::Namespaces;
 use crate::manifest::workload::followed::PUBLISHES_UNREADY;
 use crate::object::{Kind, Object, ObjectKey};
@@ -66,6 +67,7 @@ pub struct ApiServer {
     recheck: Duration,
     /// Its watches start with the first read, by an agent with a `workloadRef` or Istio routes.
     of_other_tools: Arc<OnceLock<Self>>,
+    of_stateful_sets: Arc<OnceLock<Self>>,
     /// The tasks of the informers. Dropping the last clone stops them.
     _watches: Arc<JoinSet<()>>,
 }
@@ -101,6 +103,7 @@ impl ApiServer {
             hidden_names: Arc::default(),
             recheck,
             of_other_tools: Arc::default(),
+            of_stateful_sets: Arc::default(),
             _watches: Arc::default(),
         };
         unwatched.watching(&watched_kinds)
@@ -124,6 +127,7 @@ impl ApiServer {
             informers: Arc::new(informers),
             hidden_names: Arc::default(),
             of_other_tools: Arc::default(),
+            of_stateful_sets: Arc::default(),
             _watches: Arc::new(watches),
             ..self.clone()
         }
@@ -258,6 +262,14 @@ impl ClusterReader for ApiServer {
             watches.extend(others.map(|kind| unmarked(kind).optional()));
             self.watching(&watches)
         }))
+    }
+
+    fn of_stateful_sets(&self) -> Option<&dyn ClusterReader> {
+        self.informers.get(&Kind::DEPLOYMENT)?;
+        Some(
+            self.of_stateful_sets
+                .get_or_init(|| self.watching(&[WatchedKind::all(STATEFUL_SET).read_only().optional()])),
+        )
     }
 
     async fn list(&self, kind: &Kind, namespace: Option<&str>) -> Result<Vec<Arc<Object>>, ClusterError> {

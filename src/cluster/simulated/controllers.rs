@@ -9,12 +9,12 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
 use super::apply::seconds;
-use super::pods::{PodFault, SimulatedGate, SimulatedPod};
+use super::pods::{PodFault, SimulatedGate, SimulatedPod, with_owner};
 use super::room::{self, QuotaRefusal, TerminatingPod};
 use super::store::ClusterState;
 use super::{PodView, gateway};
 use crate::api::names::{AGENT_LABEL, TRACK_LABEL, TRAFFIC_GATE, VERSION_ANNOTATION, WORKLOAD_LABEL};
-use crate::api::workload::has_traffic_gate;
+use crate::api::workload::{STATEFUL_SET, TESTED_KINDS, has_traffic_gate};
 use crate::object::{Kind, Object, ObjectKey, Part};
 
 /// Annotation that the controller writes to a Deployment together with the status.
@@ -127,13 +127,19 @@ pub(super) fn pod_objects(state: &ClusterState, namespace: Option<&str>, label: 
     // The names of an agent's Deployments begin with its own.
     let prefix = if [AGENT_LABEL, WORKLOAD_LABEL].contains(&label.0) && namespace.is_some() { label.1 } else { "" };
     let is_in_namespace = |found: &str| namespace.is_none_or(|namespace| namespace == found);
-    let onwards = state.workloads.range(ObjectKey::new(Kind::DEPLOYMENT, namespace.unwrap_or_default(), prefix)..);
+    let workloads = TESTED_KINDS.into_iter().flat_map(|kind| {
+        let onwards = state.workloads.range(ObjectKey::new(kind.clone(), namespace.unwrap_or_default(), prefix)..);
+        onwards.take_while(move |(key, _)| {
+            key.kind == kind && is_in_namespace(&key.namespace) && key.name.starts_with(prefix)
+        })
+    });
     let mut objects = Vec::new();
-    for (key, workload) in
-        onwards.take_while(|(key, _)| is_in_namespace(&key.namespace) && key.name.starts_with(prefix))
-    {
+    for (key, workload) in workloads {
         for set in workload.sets.iter().filter(|set| set.template["metadata"]["labels"][label.0] == label.1) {
-            let render = |pod: &SimulatedPod| Arc::new(pod.render(&key.namespace, &set.template, workload.synced_at));
+            let render = |pod: &SimulatedPod| {
+                let object = pod.render(&key.namespace, &set.template, workload.synced_at);
+                Arc::new(with_owner(object, key, set.revision))
+            };
             objects.extend(set.pods.iter().map(render));
         }
     }
@@ -492,8 +498,11 @@ const NEW_SET_AVAILABLE: &str = "NewReplicaSetAvailable";
 const DEADLINE_EXCEEDED: &str = "ProgressDeadlineExceeded";
 
 fn write_status(state: &mut ClusterState, live: &Arc<Object>, workload: &DeploymentState, now: Timestamp) {
-    let status = workload.to_status(live.generation());
+    let mut status = workload.to_status(live.generation());
     let revision = workload.revision.to_string();
+    if live.is_of(&STATEFUL_SET) {
+        status["updateRevision"] = revision.as_str().into();
+    }
     if live.fields().get("status") == Some(&status) && live.annotation(REVISION_ANNOTATION) == Some(&revision) {
         return;
     }
@@ -530,7 +539,8 @@ impl DeploymentSpec {
             surge,
             // With two zeros the update could not progress, so Kubernetes uses one unavailable pod.
             unavailable: if surge == 0 && unavailable == 0 { 1 } else { unavailable },
-            is_recreate: deployment.text("/spec/strategy/type") == Some("Recreate"),
+            // A StatefulSet is simplified: it replaces all its pods at once.
+            is_recreate: deployment.text("/spec/strategy/type") == Some("Recreate") || deployment.is_of(&STATEFUL_SET),
             is_paused: deployment.at("/spec/paused") == Some(&Value::Bool(true)),
             min_ready: SignedDuration::from_secs(number("/spec/minReadySeconds").unwrap_or(0)),
             deadline: number("/spec/progressDeadlineSeconds")

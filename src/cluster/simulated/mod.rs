@@ -33,7 +33,7 @@ use serde_json::Value;
 pub use defaults::with_defaults;
 pub use faults::{ClusterCall, ClusterFault, Delivery, DeliveryRule, FaultRule, Verb};
 
-use crate::api::workload::stable_name;
+use crate::api::workload::{STATEFUL_SET, followed_deployment, is_in_place, stable_name};
 use crate::clock::Clock;
 use crate::cluster::secrecy::without_values;
 use crate::cluster::{Cluster, ClusterError, ClusterReader, one_or_all, with_label, with_text};
@@ -323,6 +323,18 @@ impl SimulatedCluster {
     /// The name of the stable Deployment of an agent.
     pub(crate) fn stable_name(&self, agent: &AgentKey) -> String {
         self.live(&ObjectKey::agent(agent)).map_or_else(|| agent.name.clone(), |live| stable_name(&live))
+    }
+
+    /// The workload of an `agent`, if it runs in place.
+    pub(crate) fn workload_in_place(&self, agent: &AgentKey) -> Option<ObjectKey> {
+        followed_deployment(&*self.live(&ObjectKey::agent(agent)).filter(|live| is_in_place(live))?)
+    }
+
+    /// The Deployment with this name, unless only a StatefulSet has it.
+    pub(crate) fn workload_key(&self, namespace: &str, name: &str) -> ObjectKey {
+        let stateful_set = ObjectKey::new(STATEFUL_SET, namespace, name);
+        let deployment = ObjectKey::new(Kind::DEPLOYMENT, namespace, name);
+        if self.live(&deployment).is_none() && self.live(&stateful_set).is_some() { stateful_set } else { deployment }
     }
 
     /// Gives an object the uid and the generation that it had in another cluster, as a restored

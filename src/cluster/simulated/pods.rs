@@ -13,7 +13,7 @@ use super::PodBehaviour;
 use super::apply::seconds;
 use super::store::ClusterState;
 use crate::api::duration::after;
-use crate::api::names::TRAFFIC_GATE;
+use crate::api::names::{REVISION_HASH_LABEL, TEMPLATE_HASH_LABEL, TRAFFIC_GATE};
 use crate::object::{ImageRef, Kind, Object, ObjectKey};
 
 /// The delay of the kubelet before the second restart. It doubles for each further one.
@@ -320,4 +320,16 @@ impl SimulatedPod {
 
 fn duration(seconds: u32) -> SignedDuration {
     SignedDuration::from_secs(seconds.into())
+}
+
+/// The `pod` with the marks of the controller of a `workload`.
+pub(super) fn with_owner(mut pod: Object, workload: &ObjectKey, revision: u64) -> Object {
+    let (label, owner) = if workload.kind == Kind::DEPLOYMENT {
+        (TEMPLATE_HASH_LABEL, json!({"kind": "ReplicaSet", "name": format!("{}-{revision}", workload.name)}))
+    } else {
+        (REVISION_HASH_LABEL, json!({"kind": workload.kind.kind, "name": workload.name}))
+    };
+    pod.set(&["metadata", "labels", label], revision.to_string());
+    pod.set(&["metadata", "ownerReferences"], json!([owner]));
+    pod
 }

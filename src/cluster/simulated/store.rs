@@ -13,6 +13,7 @@ use super::faults::{Delivery, DeliveryRule, FaultRule, Verb};
 use super::garbage::Ownership;
 use super::room::TerminatingPod;
 use super::{Admission, PodBehaviour, PodScript, WriteEffect, WriteRecord};
+use crate::api::workload::TESTED_KINDS;
 use crate::cluster::ClusterError;
 use crate::ids::Uid;
 use crate::object::{EventRecord, Kind, Object, ObjectKey, Part};
@@ -359,7 +360,7 @@ impl ClusterState {
         if [Kind::HTTP_ROUTE, Kind::SERVICE, Kind::DEPLOYMENT].contains(&key.kind) {
             self.unrouted.insert(key.clone());
         }
-        if key.kind == Kind::DEPLOYMENT {
+        if TESTED_KINDS.contains(&key.kind) {
             self.dirty.entry(key.clone()).or_insert(now);
         }
         if key.kind.kind == "Node" {

@@ -9,13 +9,13 @@ use super::rules::check_part;
 use super::{WorkloadError, choose_service, complete};
 use crate::api::inherited::untracked_labels;
 use crate::api::names::{
-    ON_EDIT_ANNOTATION, ON_EDIT_APPLY, PINNED_ANNOTATION, PORT_ANNOTATION, RESTART_ANNOTATION, STANDALONE_LABEL,
-    TRACK_LABEL, WORKLOAD_LABEL,
+    CLUSTER_CA, ON_EDIT_ANNOTATION, ON_EDIT_APPLY, PINNED_ANNOTATION, PORT_ANNOTATION, RESTART_ANNOTATION,
+    STANDALONE_LABEL, TRACK_LABEL, WORKLOAD_LABEL,
 };
 use crate::api::references::read_by_pods;
 use crate::api::version::content::{ContentItem, VersionContent, original_of, references_to_content};
 use crate::api::version::{Edit, OnEdit, Version, annotate_pods, maintains_stable};
-use crate::api::workload::{RestartMarkers, WORKLOAD, as_agent, pod_source, with_original_pull_policy};
+use crate::api::workload::{RestartMarkers, WORKLOAD, as_agent, is_in_place, pod_source, with_original_pull_policy};
 use crate::manifest::rules::Rules;
 use crate::manifest::syntax::node::{Content, Node};
 use crate::manifest::syntax::source_text::Position;
@@ -23,9 +23,6 @@ use crate::object::{Kind, LabelSelector, Object, ObjectKey};
 
 /// The JSON pointer to the field with which a Service ignores readiness. The watch indexes it.
 pub(crate) const PUBLISHES_UNREADY: &str = "/spec/publishNotReadyAddresses";
-
-/// Kubernetes rotates this ConfigMap, so pods must read the live one.
-const CLUSTER_CA: &str = "kube-root-ca.crt";
 
 /// The `manifest` of an agent with the version of `deployment`, or why it cannot be followed.
 /// `around` has the Services of the namespace, and the ConfigMaps and claims that the pods use.
@@ -39,23 +36,14 @@ pub(crate) fn join(
     let services = Vec::from_iter(around.iter().map(AsRef::as_ref).filter(|it| serves_pods_of(it, deployment)));
     let used = used_by_pods(deployment);
     let used = Vec::from_iter(used.iter().filter_map(|key| around.iter().find(|it| it.is_named_by(key))));
-    check_readiness_is_used(deployment, around)?;
-    if let Some(claim) = used.iter().find(|it| it.texts("/spec/accessModes").eq(["ReadWriteOncePod"])) {
-        return Err(format!(
-            "only one pod can mount {}, but a rollout runs two versions; use another access mode than ReadWriteOncePod",
-            claim.key()
-        ));
-    }
     let mut template = as_template(deployment);
     if maintains_stable(manifest) {
         let mut pods = template.spec()["template"].clone();
         RestartMarkers::remove_from(&mut pods);
         template.set(&["spec", "template"], pods);
     }
-    let no_file = Node { at: Position::START, content: Content::Null };
-    if let Some(error) = check_part(&template, &no_file, rules).into_iter().next() {
-        let hint = error.hint.as_deref().unwrap_or("remove it");
-        return Err(format!("{}: {}: {}; {hint}", deployment.key(), error.field, error.message));
+    if !is_in_place(manifest) {
+        check_canaries(deployment, around, rules)?;
     }
     let service = with_fields(choose_service(manifest, &services).map_err(explain)?, &["selector", "ports"]);
     let mut agent = complete(manifest, &[&template, &service]).map_err(explain)?;
@@ -67,6 +55,24 @@ pub(crate) fn join(
             .annotate(&mut agent);
     }
     Ok(agent)
+}
+
+/// Refuses a `deployment` whose pods Serin must not create, or that cannot run in two versions.
+pub(crate) fn check_canaries(deployment: &Object, around: &[Arc<Object>], rules: &Rules) -> Result<(), String> {
+    check_readiness_is_used(deployment, around)?;
+    let mut exclusive = around.iter().filter(|object| object.texts("/spec/accessModes").eq(["ReadWriteOncePod"]));
+    if let Some(claim) = exclusive.find(|claim| used_by_pods(deployment).contains(&claim.key())) {
+        return Err(format!(
+            "only one pod can mount {}, but a rollout runs two versions; use another access mode than ReadWriteOncePod",
+            claim.key()
+        ));
+    }
+    let no_file = Node { at: Position::START, content: Content::Null };
+    if let Some(error) = check_part(&as_template(deployment), &no_file, rules).into_iter().next() {
+        let hint = error.hint.as_deref().unwrap_or("remove it");
+        return Err(format!("{}: {}: {}; {hint}", deployment.key(), error.field, error.message));
+    }
+    Ok(())
 }
 
 /// Refuses a Service among the `objects` that sends requests to unready pods of `deployment`.

@@ -2,10 +2,11 @@
 
 use serde_json::{Map, Value};
 
+use crate::api::version::maintains_stable;
 use crate::api::workload::autoscaling::{AutoscalerKind, Autoscaling};
 use crate::api::workload::{
-    WORKLOAD, account_of, adopts_objects, below_baseline, followed_deployment, revert_paths, rights_on_node,
-    workload_kind,
+    WORKLOAD, account_of, adopts_objects, below_baseline, checks_release, followed_deployment, is_in_place,
+    revert_paths, rights_on_node, workload_kind,
 };
 use crate::manifest::rules::Rules;
 use crate::manifest::syntax::{CheckRule, Diagnostic, Node, quote};
@@ -59,6 +60,11 @@ pub(in crate::manifest) fn check_follow(agent: &Object, root: &Node, rules: &Rul
                     .hint("write `follow: {}`")
             })
             .collect();
+    }
+    if checks_release(agent) && !maintains_stable(agent) {
+        let name = if is_in_place(agent) { "inPlace" } else { "checkRelease" };
+        let error = root.diagnostic(CheckRule::InvalidField, &format!("{FIELD}.{name}"), "requires the preset `safe`");
+        found.push(error.hint("set `rollout.preset: safe`, without the annotation `serin.dev/on-edit`"));
     }
     for (index, path) in revert_paths(agent).iter().enumerate() {
         let (field, text) = (format!("{FIELD}.revertPaths[{index}]"), path.as_str());
@@ -123,7 +129,7 @@ pub(in crate::manifest) fn check_part(object: &Object, root: &Node, rules: &Rule
     }
     if spec["strategy"]["type"] == "Recreate" {
         let error = unsupported("spec.strategy.type", "a rollout runs two versions at the same time");
-        found.push(error.hint("use `RollingUpdate`, if the agent allows that"));
+        found.push(error.hint("use `RollingUpdate`, if the agent allows that, or `workloadRef.follow.inPlace`"));
     }
     let others = below_baseline(&spec["template"])
         .into_iter()

@@ -7,7 +7,7 @@ use futures::{StreamExt as _, future, stream};
 use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
 
-use super::confirm::{ConfirmError, ConfirmedRun, TryLedger};
+use super::confirm::{ConfirmError, ConfirmedRun, EarlierFailures, TryLedger};
 use super::pair_evidence::check_refusals;
 use super::transcripts::MissedCases;
 use super::{
@@ -19,6 +19,7 @@ use crate::api::analysis::conversation::support::NO_TOKENS;
 use crate::api::analysis::verdict::Samples;
 use crate::api::analysis::verdict::comparison::PairCounts;
 use crate::api::waiver::MAX_WAIVED_CASES;
+use crate::ids::MetricValue;
 use crate::manifest::read_cases;
 use crate::measure::{Observation, Places};
 use crate::object::short_hash;
@@ -62,15 +63,43 @@ pub(super) async fn hold(
     target: &MeasurementTarget,
     request: &ConversationRequest,
     finished: &FinishedConversations,
-    (places, answers): (&Places, FailedAnswers),
+    limits: (&Places, FailedAnswers),
 ) -> Result<Observation, String> {
     let cases = cases_of(request)?;
+    if request.runs_alone() {
+        // No case may run outside a rollout.
+        if cases.is_empty() {
+            return Ok(MeasuredValue { value: MetricValue::ZERO, warnings: Vec::new() }.into());
+        }
+        let names = request.known_failures.as_ref().map(|known| {
+            let failed = cases.iter().filter(|case| known.contains(&case.id()));
+            failed.map(|case| without_controls(&case.name)).collect()
+        });
+        finished.tries.lock().compare_with(EarlierFailures(names));
+    }
+    let mut observed = run_cases(&cases, runner, target, request, finished, limits).await?;
+    let mut names = finished.tries.lock().unpassed_names();
+    names.extend(finished.cases.lock().values().filter_map(|done| Some(done.failed.as_ref()?.case.clone())));
+    names.extend(request.waived_cases.iter().cloned());
+    let failing = cases.iter().filter(|case| names.contains(&without_controls(&case.name)));
+    observed.details.failing_cases = failing.map(TestCase::id).collect();
+    Ok(observed)
+}
+
+async fn run_cases(
+    cases: &[TestCase],
+    runner: &CaseRunner<'_>,
+    target: &MeasurementTarget,
+    request: &ConversationRequest,
+    finished: &FinishedConversations,
+    (places, answers): (&Places, FailedAnswers),
+) -> Result<Observation, String> {
     // A measurement may be taken twice. It then has the same id, and draws the same cases.
     let id = format!("{}-{}", target.rollout, short_hash(format!("{target:?}").as_bytes()));
-    if request.query.confirms() {
+    if request.query.confirms() || request.runs_alone() {
         let run = ConfirmedRun {
             runner: *runner,
-            cases: &cases,
+            cases,
             id: &id,
             seed: &id,
             concurrency: request.query.concurrency as usize,
@@ -89,7 +118,7 @@ pub(super) async fn hold(
     let mut warnings = runner.prepare(&finished.log).await?;
     let id_of = |number: usize| format!("{id}-{number}");
     let mut chosen: Vec<&TestCase> = match request.draws {
-        Some(draws) => (0..draws as usize).map(|number| draw(&cases, &id_of(number))).collect(),
+        Some(draws) => (0..draws as usize).map(|number| draw(cases, &id_of(number))).collect(),
         None => cases.iter().collect(),
     };
     let samples = chosen.len();
@@ -212,7 +241,10 @@ impl FinishedConversations {
 /// The cases of a request, if all can be graded.
 pub(super) fn cases_of(request: &ConversationRequest) -> Result<Vec<TestCase>, String> {
     let mut cases = read_cases(&request.query, request.config_map.as_deref())?;
-    if request.purpose == ConversationPurpose::Retest {
+    if request.runs_alone() && request.query.confirm == Some(false) {
+        cases.iter_mut().for_each(TestCase::forbid_repeats);
+    }
+    if matches!(request.purpose, ConversationPurpose::Retest | ConversationPurpose::ReleaseCheck) {
         cases.retain(TestCase::may_repeat);
     }
     let waived = cases.iter_mut().filter(|case| request.waived_cases.contains(&without_controls(&case.name)));

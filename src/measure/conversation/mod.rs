@@ -133,6 +133,9 @@ pub(super) async fn measure(
         return Err("the candidate has no ready pod".to_owned().into());
     }
     let stable = pods(source, request, access, AgentSide::Stable, &settings).await?;
+    if request.runs_alone() && stable.is_empty() {
+        return Err(NoValue { retry_after: Some(POD_RETRY), .."the app has no ready pod".to_owned().into() });
+    }
     if request.is_paired && stable.is_empty() {
         return Err("stable has no ready pod to compare with".to_owned().into());
     }
@@ -169,11 +172,13 @@ pub(super) async fn measure(
 fn wait_for(side: AgentSide, request: &ConversationRequest) -> ServerWait {
     let compares = request.is_paired || request.query.is_pairwise() || request.query.confirms();
     let decides = side == AgentSide::Candidate || compares && !request.is_stable_optional;
+    let until_deadline = request.overdue_before.map_or(ServerWait::ForAll, ServerWait::ForPodsCreatedAfter);
     match request.purpose {
-        ConversationPurpose::Candidate if decides => {
-            request.overdue_before.map_or(ServerWait::ForAll, ServerWait::ForPodsCreatedAfter)
+        ConversationPurpose::Candidate if decides => until_deadline,
+        ConversationPurpose::InPlace => until_deadline,
+        ConversationPurpose::FirstVersion | ConversationPurpose::Retest | ConversationPurpose::ReleaseCheck => {
+            ServerWait::ForAll
         }
-        ConversationPurpose::FirstVersion | ConversationPurpose::Retest => ServerWait::ForAll,
         ConversationPurpose::Candidate
         | ConversationPurpose::StableBesideCandidate { .. }
         | ConversationPurpose::StableAlone { .. } => ServerWait::Ended,
@@ -209,7 +214,10 @@ impl ConversationParties<'_> {
                 observed.details.suspect = finished.log.replies.suspect(&target.metric);
                 Ok(observed)
             }
-            ConversationPurpose::FirstVersion | ConversationPurpose::Retest => {
+            ConversationPurpose::FirstVersion
+            | ConversationPurpose::Retest
+            | ConversationPurpose::InPlace
+            | ConversationPurpose::ReleaseCheck => {
                 let runner = CaseRunner {
                     candidate: stable,
                     stable: None,
@@ -218,7 +226,8 @@ impl ConversationParties<'_> {
                     kind: TryKind::Only,
                 };
                 let mut observed = hold(&runner, target, request, finished, limits).await?;
-                observed.details.has_unanswered_case = finished.log.replies.has_unanswered_case();
+                observed.details.has_unanswered_case =
+                    !request.runs_alone() && finished.log.replies.has_unanswered_case();
                 Ok(observed)
             }
             ConversationPurpose::StableBesideCandidate { messages } => {

@@ -109,6 +109,7 @@ impl Agent {
                 protocol,
                 config_map: None,
                 judge: None,
+                known_failures: None,
                 waived_cases: std::collections::BTreeSet::new(),
                 draws: None,
                 verdict: None,

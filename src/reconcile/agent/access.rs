@@ -5,6 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 
 use crate::api::names::{SESSIONS_ACCOUNT, TRACK_LABEL};
+use crate::api::workload::is_in_place;
 use crate::chain::Chain;
 use crate::cluster::{ClusterError, ClusterReader};
 use crate::ids::AgentKey;
@@ -12,6 +13,7 @@ use crate::measure::{FinishedConversations, MeasurementAccess, SessionApi};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::agent::observe::workspace_of;
 use crate::reconcile::agent::pods::pods_of;
+use crate::reconcile::follow::app::tested_pods;
 use crate::workload::{AgentSide, SESSION_API_AUDIENCE, service_group};
 
 /// The access of one agent's measurements to the cluster.
@@ -40,6 +42,12 @@ impl MeasurementAccess for AgentAccess<'_> {
     async fn pods(&self, side: AgentSide) -> Result<Vec<Arc<Object>>, String> {
         let key = ObjectKey::agent(self.agent);
         let live = self.cluster.get(&key).await.map_err(text)?.unwrap_or_else(|| Object::bare(&key).into());
+        if is_in_place(&live) {
+            return match side {
+                AgentSide::Stable => tested_pods(self.cluster, &live).await.map_err(text),
+                AgentSide::Candidate => Ok(Vec::new()),
+            };
+        }
         let mut pods = pods_of(self.cluster, &live).await.map_err(text)?;
         pods.retain(|pod| pod.label(TRACK_LABEL) == Some(side.label()));
         Ok(pods)

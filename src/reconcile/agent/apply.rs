@@ -117,6 +117,7 @@ impl Controller {
         let (Some((source, loaded)), Some(in_git)) = (&pass.managing, in_git) else {
             return Ok(AppliedAgent { state, ..AppliedAgent::default() });
         };
+        state.leave_in_place_with(&in_git);
         let mut followed = self.follow(source, loaded, in_git, pass.live.as_deref(), &state).await?;
         if let Some(live) = live {
             self.assume_content(&mut state, &followed.manifest, live).await?;

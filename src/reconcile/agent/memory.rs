@@ -13,6 +13,7 @@ use crate::clock::Clock;
 use crate::cluster::ClusterReader;
 use crate::ids::AgentKey;
 use crate::measure::source::MetricSource;
+use crate::reconcile::follow::app::WorkloadIndex;
 use crate::reconcile::follow::memory::FollowMemory;
 use crate::telemetry::Metrics;
 
@@ -23,6 +24,7 @@ pub(crate) struct AgentMemory {
     pub(crate) own_writes: OwnWrites,
     pub(crate) followed: FollowMemory,
     pub(crate) neighbours: NeighbourLists,
+    pub(crate) workloads: WorkloadIndex,
     pub(super) credential_digests: CredentialDigests,
     pub(super) refused_writes: RefusedWrites,
     pub(super) signing_keys: SigningKeys,
@@ -41,6 +43,7 @@ impl AgentMemory {
             own_writes: OwnWrites::default(),
             followed: FollowMemory::default(),
             neighbours: NeighbourLists::default(),
+            workloads: WorkloadIndex::default(),
             credential_digests: CredentialDigests::default(),
             refused_writes: RefusedWrites::default(),
             signing_keys: SigningKeys::default(),

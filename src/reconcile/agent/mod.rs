@@ -159,6 +159,7 @@ impl Controller {
             objects.release.clone_from(&pass.release);
         }
         self.observe_pods(pass.agent, &mut world).await;
+        self.observe_app(&mut world).await;
         world.blockers.earlier_stage = self.earlier_stage(&world, pass.source().map(AsRef::as_ref)).await;
         if let Some((source, loaded)) = &pass.managing {
             world.overlay = source.overlay_view(loaded, &world).await;
@@ -211,6 +212,8 @@ impl Controller {
         let agent = pass.agent;
         let Evaluation { has_only_current_pods, awaits_fetch, .. } = evaluation;
         let is_informed = pass.knows_source && !world.analysis.awaits_source && !awaits_push(world, &evaluation);
+        let has_new_release = evaluation.report.state.release_check().map(|check| check.since)
+            != applied.state.release_check().map(|check| check.since);
         let mut next = self.carry_out(leading, agent, world, pass.managing.as_ref(), evaluation, now).await?;
         // After a refused write, the next pass reports the refusal.
         if is_informed && !next.now.contains(&Task::Agent(agent.clone())) {
@@ -222,6 +225,13 @@ impl Controller {
             let is_quota_full = pass.refusal().is_some_and(|why| why.contains("exceeded quota"));
             let proven = if is_quota_full { Vec::new() } else { applied.state.earlier_versions() };
             next.now.extend(self.release_copies(agent, naming, &proven));
+        }
+        // The tool may have fetched the commit behind a changed sibling before Serin.
+        if has_new_release
+            && applied.state.release_check().is_some()
+            && let Some(source) = self.fetched_source(pass, world)
+        {
+            next.now.push(Task::Fetch(source.options.name.clone()));
         }
         if awaits_fetch && let Some(source) = self.fetched_source(pass, world) {
             source.remote.wait_for_fetch(agent);

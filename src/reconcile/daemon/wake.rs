@@ -45,6 +45,7 @@ impl Controller {
             }
             _ => self.reference_index.to_object(changed),
         };
+        agents.extend(self.agents_beside(changed).await);
         if RouterKind::includes(&changed.kind) {
             let live = self.get(changed).await?;
             let found = ROUTERS.iter().flat_map(|router| router.affected_agents(changed, live.as_deref()));
@@ -129,6 +130,7 @@ impl Controller {
     /// If the agents cannot be listed.
     pub async fn all_tasks(&self) -> Result<Vec<Task>, PassError> {
         self.agents.neighbours.clear();
+        self.agents.workloads.clear();
         let mut tasks: Vec<Task> = self.sources.iter().map(|source| Task::Fetch(source.options.name.clone())).collect();
         let live = self.keys(&Kind::AGENT_RUNTIME).await?;
         let live = live.iter().map(|agent| AgentKey::new(&agent.namespace, &agent.name));

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use super::edits::CommitEdits;
 use crate::api::names::APPLIED_BY_ANNOTATION;
 use crate::api::switches::{emergency_abort, is_suspended};
-use crate::api::workload::{VersionSource, images_of, pod_source};
+use crate::api::workload::{VersionSource, images_of, is_in_place, pod_source};
 use crate::decision::{Decision, Outcome, Planned, annotate, commit_message};
 use crate::git::{NewCommit, with_prefix};
 use crate::ids::TreePath;
@@ -69,8 +69,11 @@ impl EditedFiles<'_> {
                     let commit = self.new_commit(&noted.restoring_message(&revert.restored, cluster), at, revert.edits);
                     match revert.doubt {
                         None => Ok(Made::Commit(commit)),
+                        Some(doubt) if only_reports(&manifest) => blocked(doubt),
                         Some(doubt) if source.fall_back_to_requests(from_ref(decision)) => {
-                            set(QueueState::Pending(doubt.clone()), Made::InDoubt(commit, doubt))
+                            // In place, `serin wait` waits for the pull request.
+                            let obstacle = if is_in_place(&manifest) { String::new() } else { doubt.clone() };
+                            set(QueueState::Pending(obstacle), Made::InDoubt(commit, doubt))
                         }
                         Some(doubt) => blocked(doubt),
                     }
@@ -184,4 +187,9 @@ impl EditedFiles<'_> {
         let freeze = active_freeze(&controller.freezes(Some(self.source)), controller.clock.now());
         freeze.map(|freeze| freeze.to_string())
     }
+}
+
+/// Whether an agent in place wants no pull request.
+fn only_reports(manifest: &Object) -> bool {
+    is_in_place(manifest) && manifest.text("/spec/rollout/rollback/mode").is_some_and(|mode| mode != "automatic")
 }

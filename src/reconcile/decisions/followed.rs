@@ -7,7 +7,7 @@ use super::edits::{CommitEdits, EditedFiles};
 use crate::api::Version;
 use crate::api::deploy_tool::{DeployTool, ToolStatus};
 use crate::api::version::maintains_stable;
-use crate::api::workload::{revert_paths, service_name};
+use crate::api::workload::{followed_deployment, is_in_place, revert_paths, service_name};
 use crate::blame::{FailedApp, FileText, GuiltyCommits, PlannedRevert};
 use crate::decision::{Decision, RollbackReason};
 use crate::follow::revert_scope::RevertScope;
@@ -19,8 +19,11 @@ use crate::reconcile::follow::history::RevertPaths;
 use crate::reconcile::follow::live::{applier_of, foreign};
 use crate::rollout::input::git::FailureSource;
 use crate::rollout::state::recorded::RolloutState;
+use crate::rollout::status::release_check::MIGRATION_WARNING;
 use crate::rollout::status::revert::{DEPLOYMENT_HAS, override_advice};
 use crate::text::some_of;
+
+const NEVER_PUSHED: &str = "Serin pushes no revert for an app that it tests in place";
 
 #[derive(Default)]
 pub(super) struct FollowedRevert {
@@ -47,6 +50,7 @@ impl EditedFiles<'_> {
     ) -> Result<RevertAttempt, PassError> {
         let refused = |found, why| Ok(RevertAttempt { found, result: Err(why) });
         let agent = &decision.agent;
+        let deployment = followed_deployment(manifest).expect("the caller checks that the agent follows a workload");
         let paths = RevertPaths::new(self.source, self.loaded, revert_paths(manifest));
         let [stable, failed] = decision.reverted_versions();
         let state = self.state_of(agent).await?.unwrap_or_default();
@@ -87,7 +91,7 @@ impl EditedFiles<'_> {
             history => history?,
         };
         let change = self.controller.live_change(base, &failed).await?;
-        let release = self.release_of(agent).await?;
+        let release = self.release_of(&deployment).await?;
         let overrides = release.as_ref().and_then(|release| history.overrides_behind(&change, release));
         // The Application may be unreadable, or have other parameters by now.
         let recorded = if scope.base().is_none() { record.delivery.overrides.clone() } else { None };
@@ -103,22 +107,29 @@ impl EditedFiles<'_> {
             Err(suspects) => return refused(FailureSource::Commits(suspects.commits), suspects.message),
         };
         let found = FailureSource::Commits(guilty.commits.clone());
-        if has_returned || history.has_returned(&guilty) {
+        // A prepared revert cannot start a loop with an image automation.
+        if !rejected.is_in_place() && (has_returned || history.has_returned(&guilty)) {
             let why = format!(
                 "this version has come back, and Serin does not revert it again; \
                  exclude it from any image automation and revert it, or run `serin retry {agent}`"
             );
             return refused(found, why);
         }
-        let deployment = ObjectKey::new(Kind::DEPLOYMENT, &agent.namespace, &agent.name);
         let mut app = FailedApp::new(&deployment, base, &failed, change);
-        self.add_surroundings(&mut app, agent, &guilty, &paths).await?;
+        self.add_surroundings(&mut app, &deployment, &guilty, &paths).await?;
         if let Some(release) = &release {
             app.objects.insert(release.key());
             app.held = held_files(ToolStatus(release), &paths).await?;
         }
         if maintains_stable(manifest) || rejected.reason == RollbackReason::Aborted {
             app.doubt = scope.doubt(&guilty);
+        }
+        if rejected.is_in_place() || is_in_place(manifest) {
+            let doubts = [Some(NEVER_PUSHED.to_owned()), app.doubt.take()];
+            app.doubt = Some(Vec::from_iter(doubts.into_iter().flatten()).join("; "));
+            if state.has_new_image(base, &failed) {
+                decision.step_log.push(format!("Warning: {MIGRATION_WARNING}."));
+            }
         }
         let restored = base.restored_from(&failed, &agent.namespace);
         if scope.base().is_some() {
@@ -180,8 +191,11 @@ impl EditedFiles<'_> {
             self.reverted.extend(texts);
             return Ok(Ok(FollowedRevert { edits, ..FollowedRevert::default() }));
         };
+        let needs_only_review = doubt == NEVER_PUSHED;
         let doubt = format!("{doubt}; to revert by hand, run `{command}`");
-        log.push(format!("In doubt: {doubt}."));
+        if !needs_only_review {
+            log.push(format!("In doubt: {doubt}."));
+        }
         Ok(Ok(FollowedRevert { edits, doubt: Some(doubt), ..FollowedRevert::default() }))
     }
 
@@ -189,7 +203,7 @@ impl EditedFiles<'_> {
     async fn add_surroundings(
         &self,
         app: &mut FailedApp,
-        agent: &AgentKey,
+        key: &ObjectKey,
         guilty: &GuiltyCommits,
         paths: &RevertPaths<'_>,
     ) -> Result<(), PassError> {
@@ -200,20 +214,19 @@ impl EditedFiles<'_> {
             }
         }
         let cluster = &*self.controller.cluster;
-        let key = ObjectKey::new(Kind::DEPLOYMENT, &agent.namespace, &agent.name);
+        let agent = &AgentKey::new(&key.namespace, &key.name);
         if let Some(live) = cluster.get(&ObjectKey::agent(agent)).await? {
             app.objects.insert(ObjectKey::new(Kind::SERVICE, &agent.namespace, service_name(&live)));
         }
-        if let Some(deployment) = foreign(cluster, &key).await? {
+        if let Some(deployment) = foreign(cluster, key).await? {
             app.objects.extend(DeployTool::of(&deployment).into_iter().flat_map(DeployTool::into_keys));
         }
         Ok(())
     }
 
-    async fn release_of(&self, agent: &AgentKey) -> Result<Option<Arc<Object>>, PassError> {
+    async fn release_of(&self, key: &ObjectKey) -> Result<Option<Arc<Object>>, PassError> {
         let cluster = &*self.controller.cluster;
-        let key = ObjectKey::new(Kind::DEPLOYMENT, &agent.namespace, &agent.name);
-        let Some(deployment) = foreign(cluster, &key).await? else { return Ok(None) };
+        let Some(deployment) = foreign(cluster, key).await? else { return Ok(None) };
         Ok(applier_of(cluster, &deployment, &self.source.options.rules.tool_namespaces).await)
     }
 

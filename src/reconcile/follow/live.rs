@@ -4,10 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::api::deploy_tool::{DeployTool, ToolStatus, asks_for_verdict};
+use crate::api::preset::has_routes;
 use crate::api::references::read_by_pods;
 use crate::api::version::content::{ContentItem, VersionContent};
 use crate::api::workload::{
-    AUTOSCALER_KINDS, SCALED_NAME, as_agent, deployment_keys, followed_deployment, scaled_deployment, service_name,
+    AUTOSCALER_KINDS, SCALED_NAME, STATEFUL_SET, as_agent, deployment_keys, followed_deployment, is_in_place,
+    scaled_deployment, service_name,
 };
 use crate::cluster::{ClusterError, ClusterReader};
 use crate::ids::AgentKey;
@@ -23,9 +25,14 @@ pub(crate) fn of_others(cluster: &dyn ClusterReader) -> &dyn ClusterReader {
     cluster.of_other_tools().unwrap_or(cluster)
 }
 
+/// The reader for the other tool's objects of a `kind`.
+pub(super) fn reader_of<'a>(cluster: &'a dyn ClusterReader, kind: &Kind) -> &'a dyn ClusterReader {
+    if *kind == STATEFUL_SET { cluster.of_stateful_sets().unwrap_or(cluster) } else { of_others(cluster) }
+}
+
 /// Reads an object of another tool.
 pub(crate) async fn foreign(cluster: &dyn ClusterReader, key: &ObjectKey) -> Result<Option<Arc<Object>>, ClusterError> {
-    of_others(cluster).get(key).await
+    reader_of(cluster, &key.kind).get(key).await
 }
 
 /// The `manifest` with the version of `deployment`, or why that cannot be followed. `live` is the
@@ -40,6 +47,9 @@ pub(crate) async fn joined(
     let others = of_others(cluster);
     let namespace = manifest.namespace();
     let Some(deployment) = deployment.filter(|deployment| !deployment.is_terminating()) else {
+        if let Some(key) = followed_deployment(manifest).filter(|_| is_in_place(manifest)) {
+            return Ok(Err(format!("{key} not found; deploy it, correct `workloadRef`, or remove the agent")));
+        }
         let has_stable = has_stable(cluster, manifest).await?;
         if live.is_some() && !has_stable {
             return Ok(Err(format!(
@@ -53,6 +63,12 @@ pub(crate) async fn joined(
             manifest.agent_key()
         )));
     };
+    // Routes can send all requests to Serin's pods, and only the rules for canaries undo them.
+    if is_in_place(manifest) && live.is_some_and(|live| has_routes(live.spec())) {
+        return Ok(Err(
+            "remove `rollout.trafficRouting` in one commit, and set `follow.inPlace` in a later one".to_owned()
+        ));
+    }
     // Most passes know the Service, and need not read all of the namespace.
     let known = manifest.text("/spec/workloadRef/service").unwrap_or(service_name(live.unwrap_or(manifest)));
     let service = others.get(&ObjectKey::new(Kind::SERVICE, namespace, known)).await?;
@@ -98,6 +114,9 @@ pub(crate) async fn tool_objects(
         service: foreign(cluster, &ObjectKey::new(Kind::SERVICE, &key.namespace, name)).await?,
         ..ToolObjects::default()
     };
+    if is_in_place(agent) {
+        return Ok(Some(objects));
+    }
     // Argo CD deletes both Deployments at once, and their watches can report that in any order.
     if objects.deployment.as_deref().is_some_and(DeployTool::may_be_argo_cd) && !has_stable(cluster, agent).await? {
         objects.deployment = cluster.get_unfiltered(&key).await?;
@@ -178,11 +197,19 @@ pub(crate) async fn release_id(
     deployment: &ObjectKey,
 ) -> Result<Option<ReleaseId>, ClusterError> {
     let Some(deployment) = &foreign(cluster, deployment).await? else { return Ok(None) };
+    Ok(Some(ReleaseId::new(deployment, &versioned_config_maps(cluster, deployment).await?)))
+}
+
+/// The ConfigMaps that are part of the version of a `deployment`.
+pub(super) async fn versioned_config_maps(
+    cluster: &dyn ClusterReader,
+    deployment: &Object,
+) -> Result<Vec<Arc<Object>>, ClusterError> {
     let mut config_maps = Vec::new();
     for key in config_maps_of(deployment) {
         config_maps.extend(cluster.get(&key).await?.filter(|config_map| !is_read_live(config_map)));
     }
-    Ok(Some(ReleaseId::new(deployment, &config_maps)))
+    Ok(config_maps)
 }
 
 /// The objects of the other tool whose changes must wake a live `agent`.

@@ -6,6 +6,7 @@
 //! | File | Contents |
 //! |---|---|
 //! | `live` | reads the Deployment, its ConfigMaps and the objects of the tool |
+//! | `app` | reads the app's other workloads, and the pods that the tool runs |
 //! | `history` | reads the commits to `revertPaths` |
 //! | `tool` | resolves the revisions of Flux and Argo CD to those commits |
 //! | `delivery` | reads the new commits, and the hooks that wait for the verdict |
@@ -13,6 +14,7 @@
 //! | `memory` | keeps what the next pass need not read again, and times the settling |
 //! | `orphan` | deletes the Deployments without an agent. This is the only write |
 
+pub(crate) mod app;
 mod delivery;
 pub(crate) mod history;
 pub(crate) mod live;
@@ -28,8 +30,9 @@ use jiff::{SignedDuration, Timestamp};
 use super::sources::{LoadedCommit, Source};
 use super::{Controller, NextTasks, PassError, Task, all_of};
 use crate::api::version::Version;
-use crate::api::workload::{deployment_keys, followed_deployment, revert_paths};
+use crate::api::workload::{STATEFUL_SET, deployment_keys, followed_deployment, revert_paths};
 use crate::blame::{GuiltyCommits, LiveChange};
+use crate::cluster::ClusterError;
 use crate::follow::assess::{DeployState, FollowInput, HistoryFinding, HistorySearch, JoinedAgent, SearchBase, assess};
 use crate::follow::delivery::DeliveryInput;
 use crate::follow::identity;
@@ -87,7 +90,13 @@ impl Controller {
         let paths = RevertPaths::new(source, loaded, revert_paths(&manifest));
 
         // 1. Read the cluster and git. From here on, a change of a ConfigMap wakes the agent.
-        let deployment = live::foreign(&*self.cluster, &key).await?;
+        let deployment = match live::foreign(&*self.cluster, &key).await {
+            Err(ClusterError::Forbidden { .. }) if key.kind == STATEFUL_SET => {
+                let refusal = Some(format!("cannot read {key}; set Serin's Helm value `rbac.statefulSets: true`"));
+                return Ok(Followed { manifest, refusal, update: DeployUpdate::Nothing, next: NextTasks::default() });
+            }
+            found => found?,
+        };
         let config_maps = deployment.as_deref().map(live::config_maps_of).unwrap_or_default();
         self.reference_index.add(&agent, config_maps.into_iter().map(Referent::Object));
         let joined =

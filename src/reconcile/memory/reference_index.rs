@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use serde_json::Value;
 
 use crate::api::prompt_pack::PACKS_OF_AGENT;
+use crate::api::siblings::SharedPart;
 use crate::api::version::content::{ContentItem, VersionContent};
 use crate::api::workload::{adopts_objects, workload_objects};
 use crate::ids::AgentKey;
@@ -34,6 +35,8 @@ pub(crate) enum Referent {
     /// The NetworkPolicies and Ingresses of a namespace, and its Services that ignore readiness.
     /// The empty namespace stands for the Sidecars in all namespaces.
     Neighbours(String),
+    /// The workloads in a namespace that have this part.
+    Siblings(String, SharedPart),
 }
 
 /// The references of all agents.

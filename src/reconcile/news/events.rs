@@ -2,6 +2,7 @@
 
 use async_trait::async_trait;
 
+use crate::object::EventRecord;
 use crate::reconcile::leader::Leading;
 use crate::reconcile::news::{News, Receiver};
 use crate::reconcile::{Controller, PassError};
@@ -14,9 +15,12 @@ pub(super) struct KubernetesEvents;
 impl Receiver for KubernetesEvents {
     /// An error of the server is only logged.
     async fn send(&self, controller: &Controller, leading: &Leading, news: &News<'_>) -> Result<(), PassError> {
-        let News::Facts { world, facts, .. } = *news else { return Ok(()) };
+        let News::Facts { world, facts, report, .. } = *news else { return Ok(()) };
         let Some(uid) = world.agent.uid() else { return Ok(()) };
-        let records = facts.iter().filter_map(|fact| fact.event(world.agent.key(), uid.clone()));
+        let records = facts.iter().filter_map(|fact| {
+            let event = fact.event(world.agent.key(), uid.clone())?;
+            Some(EventRecord { message: fact.message_in(&report.state), ..event })
+        });
         for record in records.chain(uncounted_event(world, facts)) {
             if let Err(error) = controller.cluster.as_leader(leading)?.record(&record).await {
                 event::rollout::event_not_recorded(&world.agent.agent_key(), &error);

@@ -6,10 +6,11 @@ use jiff::SignedDuration;
 
 use super::{Interruption, RequestPass};
 use crate::api::duration::elapsed;
+use crate::api::workload::is_in_place;
 use crate::decision::Decision;
 use crate::decision::content::ContentReturn;
 use crate::decision::request::{
-    ADVICE_IN_DOUBT, RequestKey, WITHDRAWN, advice, request_text, split_message, withdrawal,
+    ADVICE_IN_DOUBT, ADVICE_IN_PLACE, RequestKey, WITHDRAWN, advice, request_text, split_message, withdrawal,
 };
 use crate::git::{Proposal, ProposedCommit, PublishOutcome};
 use crate::git_host::allowance::{HostCall, Urgency};
@@ -62,7 +63,13 @@ impl RequestPass<'_> {
                         self.again_at(self.now() + WATCH_RETRY);
                         return Ok(());
                     };
-                    let advice = if written.doubt.is_some() { ADVICE_IN_DOUBT } else { advice(&decision.outcome) };
+                    let advice = if self.loaded.manifest(&decision.agent).is_some_and(|agent| is_in_place(&agent)) {
+                        ADVICE_IN_PLACE
+                    } else if written.doubt.is_some() {
+                        ADVICE_IN_DOUBT
+                    } else {
+                        advice(&decision.outcome)
+                    };
                     match written.message.as_deref().map(|message| request_text(advice, message)) {
                         Some(text) => {
                             // The answer may be lost.

@@ -7,7 +7,7 @@ use crate::api::duration::after;
 use crate::api::preset::{Preset, Safeguards};
 use crate::api::switches::is_suspended;
 use crate::api::version::maintains_stable;
-use crate::api::workload::{Isolation, has_workload_ref, progress_deadline, service_key};
+use crate::api::workload::{Isolation, has_workload_ref, is_in_place, progress_deadline, service_key};
 use crate::api::{AgentRuntime, AutoscalerKind, Autoscaling, FieldError, Rollout, Step, Version, names};
 use crate::ids::{AgentKey, Uid, Weight};
 use crate::object::{Kind, Object, ObjectKey};
@@ -269,9 +269,13 @@ impl<'a> AgentContext<'a> {
         matches!(self.world.origin, AgentOrigin::Git(_))
     }
 
-    /// Whether failed candidates are rolled back.
+    pub(crate) fn is_in_place(&self) -> bool {
+        is_in_place(&self.world.agent)
+    }
+
+    /// Whether a failure ends the rollout. In place it always does, because that moves no traffic.
     pub(crate) fn rolls_back_automatically(&self) -> bool {
-        self.edited_object().text("/spec/rollout/rollback/mode") == Some("automatic")
+        self.is_in_place() || self.edited_object().text("/spec/rollout/rollback/mode") == Some("automatic")
     }
 
     /// Whether the live spec is that of the manifest in git. Otherwise, anybody who may edit

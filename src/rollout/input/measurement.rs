@@ -103,6 +103,9 @@ pub(crate) enum MeasuredQuantity {
 /// The error of a measurement has these words if a case has no answer of any version.
 pub(crate) const NEITHER_ANSWERS: &str = "neither version answers";
 
+/// The same for a version that runs alone.
+pub(crate) const GIVES_NO_ANSWER: &str = "the app gives no answer";
+
 /// The conversations of one measurement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConversationRequest {
@@ -124,6 +127,8 @@ pub struct ConversationRequest {
     pub(crate) condition: Option<SuccessCondition>,
     /// The cases whose assertions do not apply, unless they are required.
     pub(crate) waived_cases: BTreeSet<String>,
+    /// For a version that runs alone, the IDs of the cases that the last good release has failed.
+    pub(crate) known_failures: Option<BTreeSet<String>>,
     /// How many cases to draw at random. `None`: each case runs once.
     pub(crate) draws: Option<u32>,
     /// With `confirm`, one measurement ignores `draws`, and draws cases until this rule decides.
@@ -148,6 +153,10 @@ pub(crate) enum ConversationPurpose {
     FirstVersion,
     /// The same after a rollback, without the cases that must not be repeated.
     Retest,
+    /// Whether a new version that runs alone passes what the last good release has passed.
+    InPlace,
+    /// The same outside a rollout, without the cases that must not be repeated.
+    ReleaseCheck,
     /// Whether stable answers any of so many messages, while the candidate answers all.
     StableBesideCandidate { messages: usize },
     /// Whether stable answers any of so many messages. `was_tested`: they have worked with it.
@@ -169,6 +178,11 @@ pub(crate) enum StableReply {
 }
 
 impl ConversationRequest {
+    /// Whether earlier results take the place of a second version.
+    pub(crate) fn runs_alone(&self) -> bool {
+        matches!(self.purpose, ConversationPurpose::InPlace | ConversationPurpose::ReleaseCheck)
+    }
+
     pub(crate) fn pricing(&self, side: AgentSide) -> Result<Pricing, String> {
         self.prices[usize::from(side == AgentSide::Stable)].clone()
     }
@@ -204,6 +218,8 @@ pub struct MeasuredDetails {
     pub(crate) stable_reply: Option<StableReply>,
     /// Whether stable, tested alone, has given only server errors in some case.
     pub(crate) has_unanswered_case: bool,
+    /// The IDs of the cases that the version has not passed, or that a person has waived.
+    pub(crate) failing_cases: BTreeSet<String>,
     pub(crate) suspect: Option<SuspectCase>,
     /// The sessions of both versions that `arenaEval` has found since the start of the rollout.
     pub(crate) sessions: Vec<ScoredSession>,

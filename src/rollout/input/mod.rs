@@ -2,6 +2,7 @@
 //! `context` has them parsed, with all references resolved.
 
 pub(crate) mod canary;
+pub(crate) mod app;
 pub(crate) mod context;
 pub(crate) mod deployed;
 pub(crate) mod deployment;

@@ -10,6 +10,7 @@ use crate::api::workload::service_name;
 use crate::apply::drift::overwritten;
 use crate::ids::{AgentKey, Digest};
 use crate::object::{Kind, Object, ObjectKey, Part};
+use crate::rollout::input::app::AppWorkloads;
 use crate::rollout::input::deployed::{ToolObjects, VersionOrigin};
 use crate::rollout::input::freeze::Freeze;
 use crate::rollout::input::git::{AgentOrigin, FailureSource, GitReach, OverlayView, Veto};
@@ -49,6 +50,8 @@ pub(crate) struct World {
     pub(crate) version_origin: VersionOrigin,
     /// The objects around the pods, if another tool owns them. Otherwise they are in `live`.
     pub(crate) other_tool: Option<ToolObjects>,
+    /// `None`: the agent does not check its releases, or the workloads cannot be read.
+    pub(crate) app: Option<AppWorkloads>,
 }
 
 /// What the versions of an agent refer to. `input/version.rs` and `writes` read it.
@@ -167,6 +170,7 @@ impl World {
         Self {
             version_origin: VersionOrigin::of(&agent),
             other_tool: ToolObjects::empty_for(&agent),
+            app: None,
             agent,
             origin,
             overlay: OverlayView::default(),

@@ -50,7 +50,7 @@ impl ConversationRequest {
             return Err("the judge is the Provider that this rollout tries; name another one".to_owned());
         }
         let drawn = before.map_or(0, |evidence| u32::try_from(evidence.samples).unwrap_or(u32::MAX));
-        Ok(Self {
+        let request = Self {
             agent: agent.key.clone(),
             purpose: ConversationPurpose::Candidate,
             suspect: None,
@@ -61,6 +61,7 @@ impl ConversationRequest {
             judge: judge.map(find).transpose()?,
             stable_prompt: if query.includes_prompt() { stable_prompt(agent) } else { None },
             condition: Some(metric.condition.clone()),
+            known_failures: None,
             waived_cases: BTreeSet::new(),
             draws: metric.verdict.as_ref().map(|rule| rule.max_samples.saturating_sub(drawn).min(DRAWS)),
             verdict: metric.verdict.clone(),
@@ -68,7 +69,12 @@ impl ConversationRequest {
             is_paired: metric.comparison().is_some(),
             is_stable_optional: StepSelection::of_recorded(agent).is_urgent(),
             prices: [agent.candidate.as_ref().unwrap_or(&agent.stable), &agent.stable].map(pricing),
-        })
+        };
+        if !agent.is_in_place() {
+            return Ok(request);
+        }
+        let known = agent.state.release_check().and_then(|check| check.evidence.known_failures.clone());
+        Ok(Self { purpose: ConversationPurpose::InPlace, known_failures: Some(known.unwrap_or_default()), ..request })
     }
 }
 
@@ -77,6 +83,7 @@ pub(super) struct StableQuestion<'a> {
     pub(super) metric: &'a Metric,
     pub(super) purpose: ConversationPurpose,
     pub(super) suspect: Option<SuspectCase>,
+    pub(super) known_failures: Option<BTreeSet<String>>,
     /// The name of the measurement.
     pub(super) name: String,
     /// Differs for each attempt, so that no session and no result is used twice.
@@ -101,6 +108,7 @@ impl StableQuestion<'_> {
         let request = ConversationRequest {
             purpose: self.purpose,
             suspect: self.suspect,
+            known_failures: self.known_failures,
             draws: None,
             verdict: None,
             is_paired: false,

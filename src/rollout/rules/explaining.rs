@@ -15,6 +15,7 @@ pub(super) fn evidence(analysis: &str, metric: &Metric, records: MetricRecords<'
         cause: failed_case(records).unwrap_or_else(|| failed_metric(metric, records)),
         waivable: Vec::from_iter(waivers::offer(analysis, records)),
         has_cases: last_cases.is_some_and(|cases| !cases.has_unanswered_failure),
+        ..Explanation::default()
     };
     FailureEvidence { explanation: Some(Box::new(explanation)), ..records.failure_evidence() }
 }

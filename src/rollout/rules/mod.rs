@@ -10,6 +10,8 @@
 //! | How do an abort and a `git revert` stop a rollout? | `veto` |
 //! | Which steps does a hotfix or a takeover skip? | `step_selection` |
 //! | Does stable still answer? Does a first version pass? | `stable_tests` |
+//! | Does the rest of a release work, such as its workers? | `release_check` |
+//! | How is a workload tested in place? | `in_place` |
 //! | When do the pods of a followed Deployment restart? | `restarts` |
 //! | Which image does a tag such as `latest` stand for? | `floating_tags`, `pins` |
 //! | When is a step done? | `steps`, with one file for each kind |
@@ -39,6 +41,7 @@ mod explaining;
 pub(crate) mod floating_tags;
 pub(crate) mod gaps;
 pub(crate) mod holds;
+pub(crate) mod in_place;
 pub(crate) mod step_selection;
 pub(crate) mod isolation;
 pub(crate) mod judging;
@@ -49,6 +52,7 @@ pub(crate) mod pack_content;
 pub(crate) mod pins;
 pub(crate) mod pods;
 mod rejection;
+pub(crate) mod release_check;
 pub(crate) mod remembered;
 pub(crate) mod replicas;
 pub(crate) mod restarts;

@@ -58,8 +58,13 @@ pub(crate) fn roll_back(
     if reason.is_failure() && !is_removed || is_reverted {
         let left = on_edit::left_in_place(agent, &next.state, &rollout).filter(|_| reason.is_failure());
         let with_left = |text: String| [text].into_iter().chain(left.clone()).collect::<Vec<_>>().join("; ");
-        let explanation = explain(agent, &words, evidence.as_ref())
-            .map(|explanation| Box::new(Explanation { cause: with_left(explanation.cause.clone()), ..explanation }));
+        let explanation = explain(agent, &words, evidence.as_ref()).map(|explanation| {
+            Box::new(Explanation {
+                cause: with_left(explanation.cause.clone()),
+                in_place: agent.is_in_place(),
+                ..explanation
+            })
+        });
         let detail = with_left(detail);
         on_edit::withdraw_proof(agent, &mut next.state, &rollout);
         after::record_rejection(agent, &mut next.state, &rollout.candidate.digest);

@@ -25,8 +25,8 @@ use crate::rollout::rules::steps::{self, CandidateFailure, StepOutcome};
 use crate::rollout::rules::veto::{is_emergency, veto, withdrawal};
 use crate::rollout::rules::waiting::{Wait, WaitReason};
 use crate::rollout::rules::{
-    background, before_rollback, floating_tags, on_edit, rejection, replicas, restarts, rollback, routes, settled,
-    stable_tests, start, trigger, unmeasured, untold,
+    background, before_rollback, floating_tags, on_edit, rejection, release_check, replicas, restarts, rollback,
+    routes, settled, stable_tests, start, trigger, unmeasured, untold,
 };
 use crate::rollout::state::active::{ActiveRollout, Phase, StepProgress};
 use crate::rollout::state::candidates::Promotion;
@@ -106,9 +106,6 @@ pub(crate) enum PhaseOutcome {
 /// Decides the next state.
 pub(crate) fn next(agent: &AgentContext<'_>) -> Transition {
     let mut next = decide(agent);
-    if let Some((candidate, commit)) = agent.candidate.as_ref().zip(agent.world.telling.commit.as_ref()) {
-        next.state.add_commit_of(&candidate.digest, commit);
-    }
     if !background::goes_on(&agent.state, &next.state) {
         next.state.background = None;
     }
@@ -116,18 +113,32 @@ pub(crate) fn next(agent: &AgentContext<'_>) -> Transition {
     before_rollback::expire_stand_in(agent, &mut next.state);
     next.state.pods.running.original = restarts::original_identity(agent);
     next.state.pods.running.images = floating_tags::next(agent, &next.state);
-    if agent.safeguards.maintains_stable && agent.is_synced() {
-        let candidate = agent.candidate.as_ref();
-        next.state.note_passed_steps(
-            candidate
-                .map(|candidate| KeptVersion { digest: candidate.digest.clone(), version: candidate.written.clone() }),
-        );
-    }
+    note_candidate(agent, &mut next.state);
     stable_tests::update(agent, &mut next);
+    release_check::update(agent, &mut next);
     untold::update(agent, &mut next);
     next.state.routes.clone_from(&agent.observed_routes);
     next.state.objections.clone_from(&agent.route_record);
     next.state.load_balancer = replaced_load_balancer(agent, &next.state);
+    if_recorded(agent, next)
+}
+
+/// Records the commit of the candidate, and the steps that it has passed.
+pub(super) fn note_candidate(agent: &AgentContext<'_>, state: &mut RolloutState) {
+    if let Some((candidate, commit)) = agent.candidate.as_ref().zip(agent.world.telling.commit.as_ref()) {
+        state.add_commit_of(&candidate.digest, commit);
+    }
+    if agent.safeguards.maintains_stable && agent.is_synced() {
+        let candidate = agent.candidate.as_ref();
+        state.note_passed_steps(
+            candidate
+                .map(|candidate| KeptVersion { digest: candidate.digest.clone(), version: candidate.written.clone() }),
+        );
+    }
+}
+
+/// The transition, unless the API server refuses its state.
+pub(super) fn if_recorded(agent: &AgentContext<'_>, next: Transition) -> Transition {
     let refused = agent.world.server.refused_applies.get(&ObjectKey::agent_rollout(&agent.key));
     match refused.filter(|refused| !refused.is_due) {
         Some(refused) if next.state.with_observations_of(&agent.state) != agent.state => {
@@ -227,19 +238,7 @@ fn decide(agent: &AgentContext<'_>) -> Transition {
             (next.is_promotion_due, next.wake_at) = (true, None);
             next.state.active = Some(rollout);
         }
-        PhaseOutcome::StartStep(index) => {
-            if matches!(rollout.phase, Phase::Stepping(_)) && !is_skipped(agent, &rollout) {
-                next.facts.extend(completed_step(agent, &rollout));
-                rollout.completed_at.push(agent.now);
-            }
-            // The list has one entry for each step before the current one, even if it was skipped.
-            if index < rollout.steps.len() && StepSelection::of(agent, &rollout) != StepSelection::All {
-                rollout.completed_at.resize(index, agent.now);
-            }
-            rollout.metrics = rollout.all_metrics();
-            rollout.phase = at_step(agent, index);
-            next.state.active = Some(rollout);
-        }
+        PhaseOutcome::StartStep(index) => start_step(agent, &mut next, rollout, index),
         PhaseOutcome::Restart => start::start_unchecked(agent, &mut next, Some(&rollout)),
         PhaseOutcome::ProveEdit => {
             on_edit::prove_candidate(agent, &mut next.state);
@@ -276,6 +275,21 @@ fn decide(agent: &AgentContext<'_>) -> Transition {
     next.state.pods.timers.unmeasured = unmeasured;
     next.wake_at = next.wake_at.into_iter().chain(watch.until).chain(until).min();
     next
+}
+
+/// Completes the current step, and starts the one with this `index`.
+pub(super) fn start_step(agent: &AgentContext<'_>, next: &mut Transition, mut rollout: ActiveRollout, index: usize) {
+    if matches!(rollout.phase, Phase::Stepping(_)) && !is_skipped(agent, &rollout) {
+        next.facts.extend(completed_step(agent, &rollout));
+        rollout.completed_at.push(agent.now);
+    }
+    // The list has one entry for each step before the current one, even if it was skipped.
+    if index < rollout.steps.len() && StepSelection::of(agent, &rollout) != StepSelection::All {
+        rollout.completed_at.resize(index, agent.now);
+    }
+    rollout.metrics = rollout.all_metrics();
+    rollout.phase = at_step(agent, index);
+    next.state.active = Some(rollout);
 }
 
 /// A step is in progress.
@@ -491,12 +505,16 @@ fn completed_step(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Option<F
         position: rollout.step()?,
         step: agent.steps().get(progress.steps_done)?.clone(),
         took: elapsed(rollout.completed_at.last().copied().unwrap_or(rollout.started_at), agent.now),
-        weight: rollout.desired_weight(agent.total_replicas()).unwrap_or(Weight::ZERO),
+        weight: if agent.is_in_place() {
+            Weight::FULL
+        } else {
+            rollout.desired_weight(agent.total_replicas()).unwrap_or(Weight::ZERO)
+        },
     })
 }
 
 /// Ends the rollout and records its result.
-fn finish(agent: &AgentContext<'_>, next: &mut Transition, rollout: ActiveRollout) {
+pub(super) fn finish(agent: &AgentContext<'_>, next: &mut Transition, rollout: ActiveRollout) {
     let left = on_edit::left_in_place(agent, &next.state, &rollout);
     let ActiveRollout { id, candidate, stable, phase, metrics, .. } = rollout;
     let rolled_back = match phase {

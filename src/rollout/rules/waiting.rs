@@ -75,6 +75,10 @@ pub(crate) enum WaitReason {
     CalmOverdue { failures: String, deadline: SignedDuration, is_in_git: bool },
     /// Pods of the candidate, with a fault that is not the candidate's.
     OtherFault(OtherFault),
+    /// A workload that another tool runs. The text follows "waiting for".
+    Workload(String),
+    /// A person, because such a workload has this problem.
+    WorkloadProblem(String),
     /// Ready pods of stable, before it takes all traffic.
     StablePods { needed: u32 },
     /// An answer of stable, before the rollback of a failed candidate.
@@ -241,6 +245,7 @@ impl WaitReason {
             | Self::SpecChanged { .. }
             | Self::HistoryGap(_)
             | Self::FailureKept(_)
+            | Self::WorkloadProblem(_)
             | Self::SplitRefused
             | Self::Unsupported(_)
             | Self::CannotStart(_)
@@ -253,6 +258,7 @@ impl WaitReason {
             | Self::OtherFault(_)
             | Self::StablePods { .. }
             | Self::StableAnswer
+            | Self::Workload(_)
             | Self::ScaleDown { .. }
             | Self::Routes
             | Self::Service { .. }
@@ -292,6 +298,7 @@ impl WaitReason {
                 (Pods, format!("the pods of the candidate to stay ready for {}", render_duration(*needed)))
             }
             Self::OtherFault(_) => (Pods, "the pods of the candidate".to_owned()),
+            Self::Workload(what) => (Pods, what.clone()),
             Self::StablePods { needed } => (Pods, format!("{} of stable", counted(needed, "ready pod"))),
             Self::ScaleDown { version, needed } => {
                 (Pods, format!("{version} to scale down to {}", counted(needed, "pod")))
@@ -326,6 +333,7 @@ impl WaitReason {
     pub(crate) fn problem(&self) -> Option<Reason> {
         match self {
             Self::CandidatePodsOverdue { .. } | Self::CalmOverdue { .. } => Some(Reason::ProgressDeadlineExceeded),
+            Self::WorkloadProblem(_) => Some(Reason::AnalysisError),
             Self::SpecChanged { .. } | Self::HistoryGap(_) => Some(Reason::DecisionBlocked),
             Self::AnalysisFailed { .. } | Self::FailureKept(_) => Some(Reason::AnalysisFailed),
             Self::CannotMeasure { is_overdue: true, .. } => Some(Reason::AnalysisError),
@@ -355,6 +363,7 @@ impl fmt::Display for WaitReason {
             | Self::Settling
             | Self::SwitchedOff
             | Self::Registration
+            | Self::Workload(_)
             | Self::NotRecorded(None) => write!(f, "waiting for {what}"),
             Self::CandidatePodsOverdue { needed, deadline, is_in_git } => write!(
                 f,
@@ -440,7 +449,7 @@ impl fmt::Display for WaitReason {
             Self::HistoryGap(why) => {
                 write!(f, "cannot tell whether the promotion was reverted: {why}; run `serin promote` or `serin abort`")
             }
-            Self::Unsupported(why) => f.write_str(why),
+            Self::Unsupported(why) | Self::WorkloadProblem(why) => f.write_str(why),
             Self::Rejected { rollout, title, reason, is_in_git } => {
                 let retry = if *is_in_git { "run `serin retry`" } else { "add it again" };
                 write!(

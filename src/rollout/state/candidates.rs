@@ -15,6 +15,9 @@ use crate::text::{one_line, shorten, without_controls};
 /// Git's convention for the length of a subject.
 const MAX_SUBJECT: usize = 72;
 
+pub(crate) const ROLLED_BACK: &str = "rolled back";
+pub(crate) const REJECTED: &str = "rejected";
+
 /// The version of a candidate, with its names for people.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -109,8 +112,17 @@ impl RejectedCandidate {
         self.explanation.as_ref().map_or(&self.detail, |explanation| &explanation.cause)
     }
 
+    pub(crate) fn is_in_place(&self) -> bool {
+        self.explanation.as_ref().is_some_and(|explanation| explanation.in_place)
+    }
+
+    /// What Serin has done with it. In place, users still get a rejected version.
+    pub(crate) fn verb(&self) -> &'static str {
+        if self.is_in_place() { REJECTED } else { ROLLED_BACK }
+    }
+
     pub(crate) fn summary(&self) -> String {
-        rollback_summary(&self.candidate.name(), &self.reason.to_string(), self.cause())
+        rollback_summary(self.verb(), &self.candidate.name(), &self.reason.to_string(), self.cause())
     }
 
     /// What `serin retry --accept` waives.
@@ -126,9 +138,9 @@ impl RejectedCandidate {
 }
 
 /// How all commands word a rollback.
-pub(crate) fn rollback_summary(name: &str, reason: &str, cause: &str) -> String {
+pub(crate) fn rollback_summary(verb: &str, name: &str, reason: &str, cause: &str) -> String {
     let colon = if cause.is_empty() { "" } else { ": " };
-    format!("rolled back {name} ({reason}){colon}{cause}")
+    format!("{verb} {name} ({reason}){colon}{cause}")
 }
 
 /// What a revert has to know about a failure.

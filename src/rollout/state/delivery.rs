@@ -142,9 +142,8 @@ impl DeployRecord {
         if self.is_reverted() || self.changes.applied.is_some() || self.revision().is_some() || why.is_some() {
             return format!("waiting for your tool to deploy the commit{}", why.unwrap_or_default());
         }
-        format!(
-            "waiting for the commit to change the pods, or for the annotation {REVISION_ANNOTATION} on the Deployment"
-        )
+        let kind = if self.is_in_place { "workload" } else { "Deployment" };
+        format!("waiting for the commit to change the pods, or for the annotation {REVISION_ANNOTATION} on the {kind}")
     }
 
     /// What keeps the tool from deploying a `change`. That can be an error in a later commit.

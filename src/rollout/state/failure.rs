@@ -49,6 +49,9 @@ pub(crate) struct Explanation {
     /// Whether the answers to test conversations have failed, so that the history may have them.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_cases: bool,
+    /// Whether the version ran in place, so that Serin has rolled nothing back.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) in_place: bool,
 }
 
 impl FailureEvidence {

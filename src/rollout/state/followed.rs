@@ -42,6 +42,8 @@ pub(crate) struct DeployRecord {
     pub(crate) replaced: Vec<ReplacedRelease>,
     pub(crate) tests: Option<ChangedTests>,
     pub(crate) delivery: DeliveryRecord,
+    /// Whether the tool also runs the pods. The engine sets this.
+    pub(crate) is_in_place: bool,
 }
 
 /// The version that the Deployment and its ConfigMaps have.
@@ -219,6 +221,8 @@ struct StoredRecord {
     tests: Option<ChangedTests>,
     #[serde(skip_serializing_if = "is_default")]
     delivery: DeliveryRecord,
+    #[serde(skip_serializing_if = "is_default")]
+    in_place: bool,
 }
 
 impl From<StoredRecord> for DeployRecord {
@@ -243,6 +247,7 @@ impl From<StoredRecord> for DeployRecord {
             replaced,
             tests,
             delivery,
+            in_place,
         } = stored;
         let revert = if is_reverted {
             RevertProgress::Committed
@@ -263,6 +268,7 @@ impl From<StoredRecord> for DeployRecord {
             replaced,
             tests,
             delivery,
+            is_in_place: in_place,
             changes: LastChanges { pushed: searched, applied, unconfirmed, overtaken },
             stable: StableCommits { origin: stable, applied: good, foreign: good_foreign },
         }
@@ -282,6 +288,7 @@ impl From<DeployRecord> for StoredRecord {
             replaced: record.replaced,
             tests: record.tests,
             delivery: record.delivery,
+            in_place: record.is_in_place,
             searched: record.changes.pushed,
             applied: record.changes.applied,
             good: record.stable.applied,

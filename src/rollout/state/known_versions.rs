@@ -18,7 +18,7 @@ use crate::api::version::content::VersionContent;
 use crate::api::version::{Version, has_steps};
 use crate::ids::{CommitSha, Digest, RolloutId};
 use crate::object::Object;
-use crate::rollout::state::candidates::{CandidateVersion, Promotion, RejectedCandidate, ReleaseCommit};
+use crate::rollout::state::candidates::{CandidateVersion, Promotion, ROLLED_BACK, RejectedCandidate, ReleaseCommit};
 use crate::rollout::state::format::or_default;
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::releases::{PastRelease, ReleaseRun};
@@ -205,9 +205,22 @@ impl RolloutState {
         self.rejected.iter().find(|rejected| rejected.rollout == *rollout)
     }
 
+    pub(crate) fn is_rejected_in_place(&self, rollout: &RolloutId) -> bool {
+        self.rejection_by(rollout).is_some_and(RejectedCandidate::is_in_place)
+    }
+
+    /// See [`RejectedCandidate::verb`].
+    pub(crate) fn rollback_verb(&self, rollout: &RolloutId) -> &'static str {
+        self.rejection_by(rollout).map_or(ROLLED_BACK, RejectedCandidate::verb)
+    }
+
+    pub(crate) fn forget_rejection(&mut self, version: &Digest) {
+        self.rejected.retain(|rejected| rejected.candidate.digest != *version);
+    }
+
     /// Adds a rejected candidate. Replaces an earlier rejection of the same version.
     pub(crate) fn reject(&mut self, candidate: RejectedCandidate) {
-        self.rejected.retain(|other| other.candidate.digest != candidate.candidate.digest);
+        self.forget_rejection(&candidate.candidate.digest);
         // Only the commit of the newest rejection can still be due, so the others need no metrics.
         self.rejected.iter_mut().for_each(|other| other.metrics.clear());
         self.rejected.push(candidate);

@@ -10,6 +10,7 @@ use crate::rollout::state::failure::{HeldFailure, StandIn};
 use crate::rollout::state::first_test::FirstTest;
 use crate::rollout::state::format::is_default;
 use crate::rollout::state::images::ImageRecord;
+use crate::rollout::state::release_check::ReleaseCheck;
 use crate::rollout::state::replaced::KeptVersion;
 use crate::rollout::state::restart::OriginalIdentity;
 use crate::rollout::state::stability::{Instability, Stability};
@@ -104,6 +105,8 @@ pub(crate) struct RunningVersion {
     pub(crate) versions: Vec<KeptVersion>,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) original: Option<OriginalIdentity>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) release_check: Option<Box<ReleaseCheck>>,
 }
 
 /// When a candidate that was isolated has joined the Service.

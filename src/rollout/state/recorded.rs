@@ -121,9 +121,10 @@ impl RolloutState {
 
     /// The beginning of `status.rollout.message` after a rollout.
     pub(crate) fn last_summary(&self) -> Option<String> {
-        let RolloutResult { rolled_back, detail, .. } = self.last_result.as_ref()?;
+        let RolloutResult { rollout, rolled_back, detail, .. } = self.last_result.as_ref()?;
         Some(match rolled_back {
             None => "promoted".to_owned(),
+            Some(reason) if self.is_rejected_in_place(rollout) => format!("rejected: {reason}: {detail}"),
             Some(reason @ RollbackReason::AnalysisFailed) => {
                 let detail = if detail.is_empty() { String::new() } else { format!(": {detail}") };
                 format!("auto-rollback: {reason}{detail}")
@@ -157,7 +158,7 @@ impl RolloutState {
                     Some(RollbackReason::Superseded) if self.followed.is_some() => {
                         format!("{} replaced", last.candidate)
                     }
-                    Some(reason) => format!("{} rolled back: {reason}", last.candidate),
+                    Some(reason) => format!("{} {}: {reason}", last.candidate, self.rollback_verb(&last.rollout)),
                 }
                 .into();
             }
@@ -214,6 +215,7 @@ impl RolloutState {
 pub(crate) fn recorded_state(agent: &Object, agent_rollout: Option<&Object>) -> Option<RolloutState> {
     let status = agent_rollout.filter(|object| belongs_to(object, agent))?.at("/status")?;
     let mut state = RolloutState::deserialize(status).ok()?;
+    state.leave_in_place_with(agent);
     state.assume_pods_of(agent);
     Some(state)
 }

@@ -200,8 +200,9 @@ pub(super) fn conditions(
 /// Whether the status of an agent says that it has ready pods, or has lost them.
 fn had_ready_pods(agent: &Object) -> bool {
     let ready = agent.condition(&ConditionType::Ready.to_string());
-    agent.text("/status/phase") == Some("Running")
-        || ready.is_some_and(|ready| ready["reason"] == *Reason::PodsFailing.to_string())
+    let had_reason = |reason: Reason| ready.is_some_and(|ready| ready["reason"] == *reason.to_string());
+    // Before a switch to canaries, the ready pods were not Serin's.
+    agent.text("/status/phase") == Some("Running") && !had_reason(Reason::InPlace) || had_reason(Reason::PodsFailing)
 }
 
 /// The message of `ProviderReady`. Serin cannot see whether the pods may read another namespace.
@@ -220,17 +221,8 @@ fn found_providers(agent: &AgentContext<'_>) -> String {
 /// The condition by which tools such as `flux` and `kubectl wait` know that the agent is not as
 /// desired. They are the conventions of kstatus. An agent with a rollout in progress is healthy.
 fn summary(agent: &AgentContext<'_>, next: &Transition, conditions: &[Condition]) -> Option<Condition> {
-    let has_timed_out = |condition: &Condition| {
-        condition.status == ConditionStatus::False && condition.reason == Reason::ProgressDeadlineExceeded
-    };
-    let needs_person = |condition: &Condition| match condition.kind {
-        ConditionType::Synced => condition.reason != Reason::NotPromoted,
-        ConditionType::RolloutActive => condition.reason.stops_rollout(),
-        ConditionType::Released if condition.reason == Reason::DeployFailed => true,
-        _ => condition.is_failure() || has_timed_out(condition),
-    };
-    if let Some(problem) = conditions.iter().find(|condition| needs_person(condition)) {
-        return Some(Condition::is_true(ConditionType::Stalled, problem.reason, problem.message.clone()));
+    if let Some(stalled) = stalled(conditions) {
+        return Some(stalled);
     }
     let is_on_trial = next
         .state
@@ -250,6 +242,21 @@ fn summary(agent: &AgentContext<'_>, next: &Transition, conditions: &[Condition]
     Some(Condition::is_true(ConditionType::Reconciling, Reason::Progressing, message))
 }
 
+/// The condition `Stalled`, if one of the `conditions` needs a person.
+pub(super) fn stalled(conditions: &[Condition]) -> Option<Condition> {
+    let has_timed_out = |condition: &Condition| {
+        condition.status == ConditionStatus::False && condition.reason == Reason::ProgressDeadlineExceeded
+    };
+    let needs_person = |condition: &Condition| match condition.kind {
+        ConditionType::Synced => condition.reason != Reason::NotPromoted,
+        ConditionType::RolloutActive => condition.reason.stops_rollout(),
+        ConditionType::Released if condition.reason == Reason::DeployFailed => true,
+        _ => condition.is_failure() || has_timed_out(condition),
+    };
+    let problem = conditions.iter().find(|condition| needs_person(condition))?;
+    Some(Condition::is_true(ConditionType::Stalled, problem.reason, problem.message.clone()))
+}
+
 /// The condition `Reconciled`, while something has been failing for a minute.
 pub(super) fn not_reconciled(why: &str) -> Condition {
     Condition::is_false(ConditionType::Reconciled, Reason::ReconcileFailed, why)
@@ -259,7 +266,7 @@ fn unresolved(kind: ConditionType, reference: &UnresolvedReference) -> Condition
     Condition::is_false(kind, reference.reason, &reference.message)
 }
 
-fn rollout_active(world: &World, next: &Transition, report: &RolloutReport) -> Condition {
+pub(super) fn rollout_active(world: &World, next: &Transition, report: &RolloutReport) -> Condition {
     let message = if report.message.is_empty() { "no active rollout" } else { &report.message };
     let waiting = next.waiting.as_ref();
     let phase = next.state.active.as_ref().map(|rollout| &rollout.phase);

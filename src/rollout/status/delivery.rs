@@ -3,6 +3,7 @@
 use jiff::SignedDuration;
 
 use super::details::{CommitDetails, CommitProgress};
+use super::release_check;
 use crate::api::conditions::Reason;
 use crate::api::deploy_tool::ProblemState;
 use crate::api::duration::after;
@@ -77,6 +78,9 @@ fn progress(state: &RolloutState, record: &DeployRecord, change: &TrackedChange,
         } else if change.state != ChangeState::Deployed {
             return CommitProgress::Pending { message };
         }
+    }
+    if let Some(check) = state.release_check().filter(|check| check.evidence.suspects.contains(&change.commit)) {
+        return CommitProgress::Failed { message: release_check::of_suspect(check) };
     }
     match change.state {
         ChangeState::Pushed | ChangeState::Overwritten { .. } if !record.is_deployed(&change.commit) => {

@@ -3,6 +3,8 @@
 //! A field is missing if it does not apply, if a release before 0.6.0 wrote the status, or if the
 //! installed CRD lacks it. `report/old_messages.rs` then finds the fact in the texts of 0.5.0.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use crate::ids::CommitSha;
@@ -43,6 +45,9 @@ pub(crate) struct ReleaseDetails {
     /// The recent commits to `revertPaths`, newest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) commits: Vec<CommitDetails>,
+    /// The digests of the other pod templates that the verdict includes, by `KIND/NAME`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) siblings: BTreeMap<String, String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,6 +1,7 @@
 //! What the status says about a version that became stable without a rollout, and about its
 //! test after a rollback.
 
+use super::release_check;
 use crate::api::conditions::Reason;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::state::candidates::{CandidateVersion, RejectedCandidate};
@@ -11,9 +12,10 @@ pub(super) fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<
     let rejection = state.rejection(&agent.stable.digest).map(|rejected| (rejected.candidate.title.clone(), rejected));
     if let Some((title, rejected)) = rejection.or_else(|| rejected_image(agent, state)) {
         let message = format!(
-            "stable runs {title}, which rollout {} has rolled back, \
+            "stable runs {title}, which rollout {} has {}, \
              because this cluster has no other version; deploy a good one",
-            rejected.rollout
+            rejected.rollout,
+            rejected.verb()
         );
         return Some((Reason::RejectedVersion, message));
     }
@@ -44,9 +46,11 @@ pub(super) fn pending_test(agent: &AgentContext<'_>, state: &RolloutState) -> Op
     if result(state) == Some(&FirstTestResult::Pending) {
         return Some("testing the first version".to_owned());
     }
-    let retest = state.pods.running.retest.as_ref()?;
-    let is_pending = retest.attempts == 0 && !matches!(retest.result, FirstTestResult::NotRun(_));
-    is_pending.then(|| "testing stable after the rollback".to_owned())
+    let retest = state.pods.running.retest.as_ref();
+    if retest.is_some_and(|retest| retest.attempts == 0 && !matches!(retest.result, FirstTestResult::NotRun(_))) {
+        return Some("testing stable after the rollback".to_owned());
+    }
+    release_check::pending(agent, state)
 }
 
 fn result(state: &RolloutState) -> Option<&FirstTestResult> {

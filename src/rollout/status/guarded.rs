@@ -1,7 +1,7 @@
 //! What the status says about a followed Deployment, and its warnings for an adopted one.
 
 use super::conditions::Condition;
-use super::{delivery, first_version, images, outage};
+use super::{delivery, first_version, images, outage, release_check};
 use crate::api::conditions::{ConditionType, Reason};
 use crate::api::neighbours::{REREAD_ADVICE, reread_config_maps};
 use crate::api::version::{OnEdit, WORKLOAD_TEMPLATE};
@@ -27,10 +27,15 @@ pub(super) fn condition(agent: &AgentContext<'_>, state: &RolloutState) -> Optio
     objects.deployment.as_ref()?;
     // An agent that is in no source never gets the template.
     pod_source(&agent.world.agent).template()?;
-    let scope = "the pod template and its ConfigMaps are guarded; \
-                 Secrets, Services, database migrations and other workloads are not";
+    let scope = if state.release_check().is_some() {
+        "the pod template and its ConfigMaps are guarded; the rest of a release is checked after users get it"
+    } else {
+        "the pod template and its ConfigMaps are guarded; \
+         Secrets, Services, database migrations and other workloads are not"
+    };
     let mut sentences = vec![scope.to_owned()];
     sentences.extend(first_version::warning(state));
+    sentences.extend(release_check::warnings(agent, state));
     sentences.extend(images::warnings(agent, state));
     sentences.extend(warnings(agent));
     if let Some(why) = state.followed.as_ref().and_then(|record| record.changes.unconfirmed.as_ref()) {
@@ -62,7 +67,7 @@ pub(super) fn problem(
         return Some(outage);
     }
     let pods = Deployment::read(objects.deployment.as_ref()?).desired;
-    Some(if let Some(problem) = first_version::problem(agent, state) {
+    Some(if let Some(problem) = first_version::problem(agent, state).or_else(|| release_check::problem(agent, state)) {
         problem
     } else if state.has_futile_revert() {
         (
@@ -163,7 +168,7 @@ pub(super) fn real_share(agent: &AgentContext<'_>, state: &RolloutState) -> Opti
 
 /// How many releases stable lacks, if newer ones have replaced others.
 pub(super) fn releases_behind(state: &RolloutState) -> Option<String> {
-    let record = state.followed.as_ref().filter(|record| !record.replaced.is_empty())?;
+    let record = state.followed.as_ref().filter(|record| !record.replaced.is_empty() && !record.is_in_place)?;
     let bound = if record.replaced.len() == MAX_REPLACED { "at least " } else { "" };
     let count = record.replaced.len() + usize::from(!record.is_reverted());
     Some(format!("stable is {bound}{} behind", counted(count, "release")))

@@ -8,7 +8,9 @@ mod endpoints;
 mod first_version;
 mod guarded;
 mod images;
+mod in_place;
 mod outage;
+pub(crate) mod release_check;
 pub(crate) mod released;
 pub(crate) mod report;
 pub(crate) mod revert;
@@ -45,10 +47,16 @@ pub(crate) fn render(
     report: &RolloutReport,
     problems: &WorkloadErrors,
 ) -> Object {
-    let (stable, candidate) = (agent.stable_deployment.as_ref(), agent.candidate_deployment.as_ref());
+    let stable = if agent.is_in_place() { in_place::counts(agent) } else { agent.stable_deployment.clone() };
+    let stable = stable.as_ref();
+    let candidate = agent.candidate_deployment.as_ref();
     let ready = stable.into_iter().chain(candidate).map(|deployment| deployment.ready).sum();
     let released = released::render(agent, next);
-    let conditions = conditions(agent, next, report, problems, ready, released.condition);
+    let conditions = if agent.is_in_place() {
+        in_place::conditions(agent, next, report, released.condition)
+    } else {
+        conditions(agent, next, report, problems, ready, released.condition)
+    };
     let phase = if conditions.iter().any(Condition::is_failure) {
         "Failed"
     } else if ready > 0 {

@@ -5,7 +5,7 @@ use serde::Deserialize as _;
 use super::conditions::{Condition, why_not_synced};
 use super::details::{ReleaseDetails, StatusDetails};
 use super::revert::reverting;
-use super::{delivery, first_version, guarded};
+use super::{delivery, first_version, guarded, in_place, release_check};
 use crate::api::conditions::{ConditionType, Reason};
 use crate::object::Object;
 use crate::rollout::input::context::AgentContext;
@@ -20,6 +20,7 @@ use crate::rollout::rules::stable_tests::is_message_pending;
 use crate::rollout::rules::transition::Transition;
 use crate::rollout::rules::waiting::WaitReason;
 use crate::rollout::state::active::Phase;
+use crate::rollout::state::candidates::RejectedCandidate;
 use crate::rollout::state::recorded::RolloutState;
 use crate::workload::AgentSide;
 
@@ -41,9 +42,15 @@ pub(super) fn render(agent: &AgentContext<'_>, next: &Transition) -> Released {
         let condition = Condition::is_unknown(KIND, Reason::NotObserved, "waiting for the followed Deployment");
         return Released { condition: Some(condition), details: None };
     };
-    let (reason, message) = if agent.is_synced() { verdict(agent, next) } else { without_sync(agent, release) };
+    let (reason, message) = if !agent.is_synced() {
+        without_sync(agent, release)
+    } else if agent.is_in_place() {
+        in_place::verdict(agent, next)
+    } else {
+        verdict(agent, next)
+    };
     let (reason, message) = match reason {
-        Reason::Stable => without_answers(agent, next).unwrap_or((reason, message)),
+        Reason::Stable if !agent.is_in_place() => without_answers(agent, next).unwrap_or((reason, message)),
         _ => (reason, message),
     };
     let text = format!("{message}{}", release.suffix());
@@ -62,6 +69,7 @@ pub(super) fn render(agent: &AgentContext<'_>, next: &Transition) -> Released {
         message,
         is_settling,
         is_replaced: reason == Reason::Refused && wait_for_correction(agent, &next.state).is_some(),
+        siblings: next.state.release_check().map(|check| check.release.templates()).unwrap_or_default(),
         commits: delivery::commits(&next.state, &agent.key.namespace),
     };
     Released { condition: Some(condition), details: Some(details) }
@@ -98,11 +106,12 @@ fn verdict(agent: &AgentContext<'_>, next: &Transition) -> (Reason, String) {
     if matches!(agent.world.version_origin, VersionOrigin::Cluster(DeployUpdate::Record { is_retried: true, .. })) {
         return pending("the version is about to be retried");
     }
+    if let Some(verdict) = release_check::verdict(agent, state) {
+        return verdict;
+    }
     if let Some(candidate) = &agent.candidate {
         if let Some(rejected) = state.rejection(&candidate.digest) {
-            let reason = if reverting(agent, next).is_some() { Reason::Reverting } else { Reason::Rejected };
-            let parts = [rejected.summary()].into_iter().chain(rejected.accept_hint(&agent.key));
-            return (reason, Vec::from_iter(parts).join("; "));
+            return of_rejection(agent, next, rejected);
         }
         // This reason also ends the hooks that run the 0.5.0 CLI.
         if let Some(correction) = wait_for_correction(agent, state) {
@@ -143,6 +152,16 @@ fn verdict(agent: &AgentContext<'_>, next: &Transition) -> (Reason, String) {
         message = format!("{message}; warning: {warning}");
     }
     (Reason::Stable, message)
+}
+
+pub(super) fn of_rejection(
+    agent: &AgentContext<'_>,
+    next: &Transition,
+    rejected: &RejectedCandidate,
+) -> (Reason, String) {
+    let reason = if reverting(agent, next).is_some() { Reason::Reverting } else { Reason::Rejected };
+    let parts = [rejected.summary()].into_iter().chain(rejected.accept_hint(&agent.key));
+    (reason, Vec::from_iter(parts).join("; "))
 }
 
 /// Whether the candidate is kept, or serves in place of stable and gives no answer either.

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::details::RevertState;
-use super::{delivery, first_version, guarded, images, revert, traffic};
+use super::{delivery, first_version, guarded, images, in_place, revert, traffic};
 use crate::api::conditions::Reason;
 use crate::decision::{Decision, Outcome, RollbackReason};
 use crate::ids::{RolloutId, Weight};
@@ -64,12 +64,13 @@ impl RolloutReport {
         let routed = routes.and_then(LiveRoutes::delivered).or_else(|| active?.routing.weight_without_routes());
         let pods = deployments.iter().flatten().map(|deployment| deployment.desired).sum();
         let [stable, candidate] = deployments;
+        let whole = (active.is_some() && state.is_in_place()).then_some(Weight::FULL);
         Self {
             phase: state.phase_name(),
             step: active.and_then(ActiveRollout::step),
-            desired_weight: active.and_then(|rollout| rollout.desired_weight(pods)).unwrap_or_default(),
-            delivered_weight: active
-                .map(|rollout| delivered_weight(stable, candidate, &rollout.candidate.digest, routed))
+            desired_weight: whole.or_else(|| active?.desired_weight(pods)).unwrap_or_default(),
+            delivered_weight: whole
+                .or_else(|| Some(delivered_weight(stable, candidate, &active?.candidate.digest, routed)))
                 .unwrap_or_default(),
             message,
             gaps: None,
@@ -138,7 +139,8 @@ pub(crate) fn waits_for(agent: &AgentContext<'_>, next: &Transition, decision: O
         Some(reason) => WaitsFor::because(reason, in_phase),
         None => in_phase,
     }?;
-    let waits_for = waits_for.with_freezes(&agent.world.blockers.freezes);
+    // A freeze holds no test of a release that users already get.
+    let waits_for = if agent.is_in_place() { waits_for } else { waits_for.with_freezes(&agent.world.blockers.freezes) };
     Some(WaitsFor { problem: waits_for.problem.or_else(|| background_problem(agent, next)), ..waits_for })
 }
 
@@ -251,8 +253,9 @@ fn message(agent: &AgentContext<'_>, next: &Transition, waiting: Option<&str>) -
         guarded::releases_behind(&next.state),
         delivery::note(agent, next),
         revert::outdated_tests(&next.state),
+        in_place::unreverted_commit(agent, &next.state),
         traffic::caveat(agent, &next.state).map(str::to_owned),
-        images::pending_pull(agent, &next.state),
+        images::pending_pull(agent, &next.state).filter(|_| !agent.is_in_place()),
         first_version::pending_test(agent, &next.state),
         room,
         refused,

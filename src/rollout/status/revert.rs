@@ -75,6 +75,7 @@ pub(super) fn reverting(agent: &AgentContext<'_>, next: &Transition) -> Option<S
     let title = &rejected.candidate.title;
     Some(match agent.world.version_origin {
         VersionOrigin::Git => format!("git still has {title}; {REVERTING}"),
+        VersionOrigin::Cluster(_) if agent.is_in_place() => SEARCHING.to_owned(),
         // `serin wait` of 0.4.0 waits for the revert only with these words.
         VersionOrigin::Cluster(_) if has_commit_to_revert(agent, &next.state, rejected) => {
             format!("{DEPLOYMENT_HAS}, {title}; the rollback is not in git yet, and {REVERTING}")
@@ -109,8 +110,10 @@ fn not_reverting(agent: &AgentContext<'_>, next: &Transition) -> Option<String> 
         return None;
     }
     let rejected = unreverted_edit(agent, next)?;
+    let subject =
+        if agent.is_in_place() { String::new() } else { format!("{DEPLOYMENT_HAS}, {}; ", rejected.candidate.title) };
     if let Some(overrides) = next.state.delivery().and_then(|delivery| delivery.overrides.as_ref()) {
-        return Some(format!("{DEPLOYMENT_HAS}, {}; {}", rejected.candidate.title, override_advice(overrides)));
+        return Some(format!("{subject}{}", override_advice(overrides)));
     }
     let advice = match next.state.deployed_commit() {
         Some(commit) if has_commit_to_revert(agent, &next.state, rejected) => {
@@ -118,7 +121,7 @@ fn not_reverting(agent: &AgentContext<'_>, next: &Transition) -> Option<String> 
         }
         _ => "deploy the stable version again".to_owned(),
     };
-    Some(format!("{DEPLOYMENT_HAS}, {}; this cluster has `decisions: false`, so {advice}", rejected.candidate.title))
+    Some(format!("{subject}this cluster has `decisions: false`, so {advice}"))
 }
 
 pub(crate) fn override_advice(overrides: &str) -> String {

@@ -5,10 +5,11 @@ use jiff::Timestamp;
 use super::release::{awaits_proxies, record_release};
 use crate::api::AgentRuntime;
 use crate::api::names::TRACK_LABEL;
-use crate::api::workload::deployment_keys;
+use crate::api::workload::{WORKLOAD_KINDS, deployment_keys};
 use crate::object::Kind;
+use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployed::ToolObjects;
-use crate::rollout::input::deployment::Deployment;
+use crate::rollout::input::deployment::{Deployment, own_deployments};
 use crate::rollout::input::world::World;
 use crate::rollout::plan::{Plan, Stage, Write};
 use crate::rollout::routing::istio::external;
@@ -39,6 +40,30 @@ pub(super) fn plan(world: &World, objects: &ToolObjects, now: Timestamp, plan: &
         plan.add(Stage::RemovePods, Write::Delete(key.clone(), stable.uid()?));
     }
     Some(refused.map_or_else(|| format!("deleting {key}"), |refused| refused.why.clone()))
+}
+
+/// After a switch to `follow.inPlace`, deletes the objects that Serin has created for canaries.
+pub(crate) fn plan_end_of_canaries(agent: &AgentContext<'_>, plan: &mut Plan) {
+    let world = agent.world;
+    // Anybody who may edit the agent can have set the field in the cluster.
+    if !agent.is_synced() || !world.deployments_are_current || why_canaries_stay(world).is_some() {
+        return;
+    }
+    for live in world.live.iter().filter(|live| live.is_controlled_by(&agent.uid) && !live.is_terminating()) {
+        let is_due = world.server.refused_deletes.get(&live.key()).is_none_or(|refused| refused.is_due);
+        if is_due
+            && WORKLOAD_KINDS.contains(&live.kind())
+            && let Some(uid) = live.uid()
+        {
+            plan.add(Stage::RemovePods, Write::Delete(live.key(), uid));
+        }
+    }
+}
+
+/// Why an agent in place still needs Serin's pods.
+pub(crate) fn why_canaries_stay(world: &World) -> Option<String> {
+    own_deployments(&world.agent, &world.live).iter().flatten().next()?;
+    Some(format!("Serin's pods keep serving {}", why_needed(world, world.other_tool.as_ref()?)?))
 }
 
 /// Why requests still depend on stable. None do after the app was uninstalled.

@@ -19,7 +19,7 @@ pub(crate) mod adoption;
 pub(crate) mod autoscaler;
 mod earlier_template;
 mod followed;
-mod leave;
+pub(crate) mod leave;
 pub(crate) mod omnia_operator;
 pub(super) mod pod_template;
 mod readiness_gate;

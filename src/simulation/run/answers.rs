@@ -22,7 +22,8 @@ impl Run {
                 AgentSide::Stable => cluster.stable_name(&agent),
                 AgentSide::Candidate => candidate_deployment(&agent.name),
             };
-            let key = ObjectKey::new(Kind::DEPLOYMENT, &agent.namespace, name);
+            let key =
+                cluster.workload_in_place(&agent).unwrap_or(ObjectKey::new(Kind::DEPLOYMENT, &agent.namespace, name));
             let Some(live) = cluster.live(&key) else { return String::new() };
             // A readiness gate keeps the candidate from counting as ready.
             if side == AgentSide::Stable && live.integer("/status/readyReplicas").unwrap_or(0) == 0 {

@@ -10,7 +10,7 @@ use crate::decision::edit::read_objects;
 use crate::ids::TreePath;
 use crate::manifest::is_manifest;
 use crate::manifest::rules::Rules;
-use crate::object::{Kind, Object, ObjectKey};
+use crate::object::{Object, ObjectKey};
 
 /// Allows any `revertPaths`, and the ServiceAccounts of the pods in `files`. A scenario has no
 /// settings that could allow them.
@@ -64,12 +64,12 @@ impl Run {
 
     pub(super) fn restart(&mut self, deployment: &str) -> Result<(), String> {
         let now = self.simulation.clock.now();
-        let key = ObjectKey::new(Kind::DEPLOYMENT, &self.agent.namespace, deployment);
+        let key = self.simulation.cluster.workload_key(&self.agent.namespace, deployment);
         let mark = |live: &mut Object| {
             live.set(&["spec", "template", "metadata", "annotations", RESTARTED_AT_ANNOTATION], now.to_string());
         };
         self.simulation.cluster.edit("kubectl-rollout", &key, mark).map_err(|error| error.to_string())?;
-        self.timeline.add(now, &format!("A Person restarts Deployment {deployment}"));
+        self.timeline.add(now, &format!("A Person restarts {} {deployment}", key.kind.kind));
         Ok(())
     }
 }

@@ -15,6 +15,7 @@ use crate::api::analysis::{Metric, RolloutAnalysis};
 use crate::api::candidate::pack_refs;
 use crate::api::names::candidate_deployment;
 use crate::api::prompt_pack::{PromptPack, resolve_pack};
+use crate::api::workload::TESTED_KINDS;
 use crate::clock::Clock;
 use crate::cluster::ClusterError;
 use crate::cluster::simulated::{ClusterFault, PodBehaviour, PodCount, SimulatedCluster};
@@ -388,7 +389,7 @@ impl Run {
     fn fail_pods(&mut self, version: &str) {
         self.failing.lock().insert(version.to_owned());
         for object in self.simulation.cluster.all_objects() {
-            if object.key().kind == Kind::DEPLOYMENT
+            if TESTED_KINDS.contains(&object.kind())
                 && object.at("/spec/template").is_some_and(|template| runs(template, version))
             {
                 self.simulation.cluster.fail_pods(&object.key(), PodCount::All);
@@ -432,6 +433,9 @@ fn runs(template: &Value, version: &str) -> bool {
 
 /// The candidate's share of the traffic.
 fn candidate_weight(cluster: &SimulatedCluster, agent: &AgentKey) -> Weight {
+    if cluster.workload_in_place(agent).is_some() {
+        return Weight::FULL;
+    }
     if is_candidate_hidden(cluster, agent) {
         return Weight::ZERO;
     }

@@ -129,14 +129,15 @@ pub(crate) fn rolled_back(
     rollout: &RolloutId,
     candidate: &str,
     reason: RollbackReason,
+    action: &str,
 ) {
     metrics.rollout.rolled_back(agent, reason.as_str());
     metrics.rollout.set_active(agent, false);
     metrics.rollout.set_weight(agent, Weight::ZERO);
     if reason.is_failure() {
-        warn!(%agent, %rollout, candidate, %reason, "rolling back");
+        warn!(%agent, %rollout, candidate, %reason, "{action}");
     } else {
-        info!(%agent, %rollout, candidate, %reason, "rolling back");
+        info!(%agent, %rollout, candidate, %reason, "{action}");
     }
 }
 

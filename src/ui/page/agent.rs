@@ -218,10 +218,12 @@ impl<'a> AgentPage<'a> {
             Some(_) | None => Some(serin("retry", &agent)),
         };
         let can_publish = is_idle && !self.details.is_in_chart && !status.lacks_pack();
+        let abort =
+            if status.is_in_place() { "Reject it, and prepare its revert" } else { "Return to the stable version" };
         let all = [
             is_paused.then(|| ("Go on to the next step", serin("resume", &agent))),
             is_open.then(|| ("Skip the remaining steps", serin("promote", &agent))),
-            is_open.then(|| ("Return to the stable version", serin("abort", &agent))),
+            is_open.then(|| (abort, serin("abort", &agent))),
             status
                 .can_accept()
                 .then(|| ("Accept the change as intended", serin("retry", &format!("{agent} --accept REASON")))),

@@ -103,6 +103,7 @@ impl StateBadge {
             Some(outcome @ RolloutOutcome::RolledBack) if outcome.is_replacement(rollout.reason.as_deref()) => {
                 ("skip", "Replaced")
             }
+            Some(RolloutOutcome::RolledBack) if rollout.in_place => ("alert", "Rejected"),
             Some(RolloutOutcome::RolledBack) => ("back", "Rolled back"),
             Some(RolloutOutcome::Restarted) => ("skip", "Restarted"),
             Some(RolloutOutcome::AgentDeleted) => ("skip", "Agent deleted"),

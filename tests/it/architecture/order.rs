@@ -22,6 +22,7 @@ const API: &[&str] = &[
     "workload",
     "routing",
     "references",
+    "siblings",
     "preset",
     "version",
     "neighbours",

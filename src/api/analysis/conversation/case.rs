@@ -5,6 +5,7 @@ use serde_json::Value;
 use super::assertion::{Assertion, Grade};
 use super::field::TestsError;
 use super::{Answer, ConversationQuery};
+use crate::object::short_hash;
 use crate::text::{one_line, shorten};
 
 /// How many characters of a rule a failure quotes.
@@ -65,6 +66,16 @@ impl TestCase {
 
     pub(crate) fn may_repeat(&self) -> bool {
         self.confirm != Some(false)
+    }
+
+    pub(crate) fn forbid_repeats(&mut self) {
+        self.confirm = Some(false);
+    }
+
+    /// Identifies it in the state. Cases of different metrics can have the same name.
+    pub(crate) fn id(&self) -> String {
+        let messages = Vec::from_iter(self.turns.iter().map(|turn| turn.message.as_str()));
+        short_hash(format!("{}\n{}", self.name, messages.join("\n")).as_bytes())
     }
 
     /// Lets any answer pass, unless the case is required.

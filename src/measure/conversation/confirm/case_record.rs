@@ -65,7 +65,7 @@ impl CaseTry {
 }
 
 pub(super) struct CaseRecord {
-    name: String,
+    pub(super) name: String,
     pub(super) is_required: bool,
     pub(super) may_repeat: bool,
     /// At least one, the oldest first.
@@ -185,6 +185,7 @@ impl CaseRecord {
     pub(super) fn to_failed(&self, finding: CaseFinding) -> Option<FailedCase> {
         let failed = self.failed.clone()?;
         match finding {
+            CaseFinding::Broken | CaseFinding::FailingOnBoth if self.counts().stable.tries == 0 => Some(failed),
             CaseFinding::Broken => Some(FailedCase { stable: StableResult::Passed, ..failed }),
             CaseFinding::FailingOnBoth => Some(FailedCase { stable: StableResult::Failed, ..failed }),
             CaseFinding::Failed | CaseFinding::Unanswered | CaseFinding::Undecided => Some(failed),

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::ConfirmError;
 use super::case_record::{CaseRecord, CaseTry, TryResult};
+use super::running::EarlierFailures;
 use crate::api::analysis::confirm::{CaseFinding, ExcessKind, ExcessMisses, PairedTries};
 use crate::api::analysis::conversation::TestCase;
 use crate::api::analysis::verdict::Samples;
@@ -19,7 +20,7 @@ use crate::measure::conversation::unclear_text::EMPTY_ANSWER;
 use crate::measure::conversation::{
     CASES_PER_REFUSAL, CaseResult, FailedAnswers, JudgedPair, MISSES_IF_DOWN, MissingEvidence,
 };
-use crate::rollout::input::measurement::{MeasuredDetails, MeasuredValue};
+use crate::rollout::input::measurement::{GIVES_NO_ANSWER, MeasuredDetails, MeasuredValue};
 use crate::rollout::state::cases::TestedCases;
 use crate::rollout::state::confirmation::{Confirmation, ConfirmedCase};
 use crate::rollout::state::measurements::MAX_FAILED_CASES;
@@ -33,6 +34,8 @@ const MAX_SILENT: usize = 3;
 pub(crate) struct TryLedger {
     total: usize,
     stable: StableRole,
+    /// Set if the version runs alone.
+    earlier: Option<EarlierFailures>,
     records: BTreeMap<usize, CaseRecord>,
     /// The comparisons of first tries. A case that cannot be graded has one, but no record.
     judged: BTreeMap<usize, JudgedPair>,
@@ -79,6 +82,15 @@ impl TryLedger {
         }
     }
 
+    pub(crate) fn compare_with(&mut self, earlier: EarlierFailures) {
+        self.earlier = Some(earlier);
+    }
+
+    pub(crate) fn unpassed_names(&self) -> BTreeSet<String> {
+        let unpassed = self.records.values().filter(|record| !self.finding(record).is_pass());
+        unpassed.map(|record| record.name.clone()).collect()
+    }
+
     pub(super) fn is_compared(&self) -> bool {
         self.stable == StableRole::Compared
     }
@@ -116,7 +128,11 @@ impl TryLedger {
         *self.serials.entry(number).or_default() += 1;
         self.judged.extend(result.judged.clone().map(|pair| (number, pair)));
         self.warnings.extend(result.warnings.iter().cloned());
-        let Some(tried) = tried else { return true };
+        let Some(mut tried) = tried else { return true };
+        // No second version shows whether a server error comes from the release or from an outage.
+        if self.earlier.is_some() && tried.candidate == TryResult::ServerError {
+            tried.candidate = TryResult::Interrupted;
+        }
         if let Some((Err(why), _)) = result.stable.as_ref().zip(tried.stable) {
             self.last_error_of_stable = Some(failure_name(why));
         }
@@ -150,6 +166,7 @@ impl TryLedger {
         let why = match self.stable {
             StableRole::Compared if own.ends_with(other) => format!("{NEITHER_ANSWERS}: {other}"),
             StableRole::Compared => format!("{NEITHER_ANSWERS}; candidate: {own}; stable: {other}"),
+            StableRole::Missing if self.earlier.is_some() => format!("{GIVES_NO_ANSWER} ({})", without_prefix(own)),
             StableRole::Down | StableRole::Missing => own.clone(),
         };
         if self.stable == StableRole::Compared && !record.is_silent() && silent_tries > MAX_SILENT {
@@ -245,6 +262,13 @@ impl TryLedger {
             let case = first_of(self, &self.outdated);
             return Err(ConfirmError::StableDown(format!("stable gives no answer to compare with ({why}); {case}")));
         }
+        let unanswered =
+            self.numbers_where(|record| record.may_repeat && self.finding(record) == CaseFinding::Unanswered);
+        if let Some(case) = unanswered.first().and_then(|number| self.case(*number)) {
+            self.outdated = unanswered;
+            let why = without_prefix(case.failure.as_deref().unwrap_or_default());
+            return Err(ConfirmError::Other(format!("case {:?}: {GIVES_NO_ANSWER} ({why})", case.name)));
+        }
         if !self.lacks_evidence() {
             return Ok(());
         }
@@ -321,7 +345,13 @@ impl TryLedger {
     }
 
     fn finding(&self, record: &CaseRecord) -> CaseFinding {
-        if self.is_compared() { record.finding(self.total) } else { record.finding_alone(self.total) }
+        if self.is_compared() {
+            return record.finding(self.total);
+        }
+        match (&self.earlier, record.finding_alone(self.total)) {
+            (Some(earlier), CaseFinding::Failed) => earlier.finding(record),
+            (_, finding) => finding,
+        }
     }
 
     /// Whether this case alone fails the metric.
@@ -381,4 +411,8 @@ impl TryLedger {
 
 fn stable_error(last: Option<&str>) -> &str {
     last.unwrap_or(EMPTY_ANSWER)
+}
+
+fn without_prefix(miss: &str) -> &str {
+    miss.strip_prefix("no answer: ").unwrap_or(miss)
 }

@@ -5,10 +5,12 @@
 //! |---|---|
 //! | `case_record` | the tries of one case |
 //! | `ledger` | which cases run next, and what all tries add up to |
+//! | `running` | the findings about a version that runs alone |
 //! | `sampling` | the samples of a `verdict`, after the repeats |
 
 mod case_record;
 mod ledger;
+mod running;
 mod sampling;
 
 use std::sync::atomic::Ordering;
@@ -31,6 +33,7 @@ use crate::text::inert;
 use crate::workload::AgentSide;
 use case_record::{CaseTry, TryResult};
 pub(crate) use ledger::TryLedger;
+pub(crate) use running::EarlierFailures;
 
 /// Gets each try with the number of its case, and whether it is now the one to show for the case.
 pub(crate) type CaseObserver<'a> = &'a (dyn Fn(usize, CaseResult, bool) + Sync);

@@ -11,7 +11,7 @@ use crate::rollout::input::deployed::ReleaseId;
 
 impl AgentTest {
     fn live_release(&self) -> Option<ReleaseId> {
-        release_id(&*self.cluster, &key(Kind::DEPLOYMENT, "agent")).now_or_never().unwrap().unwrap()
+        release_id(&*self.cluster, &self.cluster.workload_key("prod", "agent")).now_or_never().unwrap().unwrap()
     }
 
     /// What `serin wait --in-cluster --commit` says now.

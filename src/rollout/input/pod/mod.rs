@@ -83,6 +83,11 @@ impl<'a> Pod<'a> {
         let side = [AgentSide::Stable, AgentSide::Candidate]
             .into_iter()
             .find(|side| object.label(TRACK_LABEL) == Some(side.label()))?;
+        Self::read_as(object, side, now)
+    }
+
+    /// Like [`Self::read`], for a pod without the track label.
+    pub(crate) fn read_as(object: &'a Object, side: AgentSide, now: Timestamp) -> Option<Self> {
         let is_over_limit = exceeded_limit(object).is_some();
         if has_ended(object) && !is_over_limit || end_of_termination(object).is_some_and(|end| now >= end) {
             return None;

@@ -22,7 +22,7 @@ use crate::text::inert;
 use crate::workload::AgentSide;
 
 /// The record of a version that has just become stable without a rollout.
-pub(super) fn untested(agent: &AgentContext<'_>) -> FirstTest {
+pub(in crate::rollout::rules) fn untested(agent: &AgentContext<'_>) -> FirstTest {
     FirstTest {
         version: agent.stable.digest.clone(),
         inputs: String::new(),
@@ -50,7 +50,7 @@ pub(super) fn update_retest(agent: &AgentContext<'_>, state: &mut RolloutState) 
 
 /// Why stable is tested.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum TestCause {
+pub(in crate::rollout::rules) enum TestCause {
     FirstVersion,
     Rollback,
 }
@@ -64,7 +64,7 @@ impl TestCause {
     }
 
     /// The current value of [`FirstTest::inputs`]. `None`: a template cannot be read.
-    pub(super) fn current_inputs(self, agent: &AgentContext<'_>) -> Option<String> {
+    pub(in crate::rollout::rules) fn current_inputs(self, agent: &AgentContext<'_>) -> Option<String> {
         Some(self.hash_inputs(agent, &templates(agent).ok()?))
     }
 
@@ -86,14 +86,14 @@ impl TestCause {
     }
 
     /// Only `confirm` allows an additional run.
-    fn metrics<'a>(self, templates: &'a [FoundTemplate<'_>]) -> Vec<&'a Metric> {
+    pub(in crate::rollout::rules) fn metrics<'a>(self, templates: &'a [FoundTemplate<'_>]) -> Vec<&'a Metric> {
         let confirms = |metric: &Metric| metric.query.conversation().is_some_and(ConversationQuery::confirms);
         let all = templates.iter().flat_map(|template| &template.metrics);
         all.filter(|metric| is_test(metric) && (self == Self::FirstVersion || confirms(metric))).collect()
     }
 }
 
-fn templates<'a>(agent: &'a AgentContext<'_>) -> Result<Vec<FoundTemplate<'a>>, String> {
+pub(in crate::rollout::rules) fn templates<'a>(agent: &'a AgentContext<'_>) -> Result<Vec<FoundTemplate<'a>>, String> {
     let mut found = Vec::new();
     for step in agent.steps().iter().filter(|step| has_conversations(agent, step) != Some(false)) {
         if let Step::Analysis(analysis) = step {
@@ -124,7 +124,7 @@ fn attempt(
     for (number, metric) in cause.metrics(templates).into_iter().enumerate() {
         let name = format!("first-version-{number}");
         let attempt = format!("{}/{}", test.inputs, test.at);
-        let question = StableQuestion { metric, purpose, suspect: None, name, attempt };
+        let question = StableQuestion { metric, purpose, suspect: None, known_failures: None, name, attempt };
         results.push(question.ask(agent, &mut next.measurements).map(|measurement| match cause {
             TestCause::FirstVersion => judge(metric, measurement, test.attempts),
             TestCause::Rollback => judge_retest(metric, measurement),
@@ -168,7 +168,7 @@ fn judge(metric: &Metric, measurement: &Measurement, earlier_attempts: u32) -> F
 }
 
 /// A rollout tolerates a few cases that fail on both versions, so these do not degrade the agent.
-fn judge_retest(metric: &Metric, measurement: &Measurement) -> FirstTestResult {
+pub(in crate::rollout::rules) fn judge_retest(metric: &Metric, measurement: &Measurement) -> FirstTestResult {
     if let Err(why) = &measurement.result {
         return FirstTestResult::NotRun(format!("{}: {why}", metric.name));
     }

@@ -38,8 +38,14 @@ pub(super) fn run(agent: &AgentContext<'_>, next: &mut Transition) {
         None => ConversationPurpose::StableAlone { messages, was_tested: was_tested(agent) },
     };
     let attempt = format!("{occasion}/{before:?}/{suspect:?}");
-    let question =
-        StableQuestion { metric: &metric, purpose, suspect: suspect.clone(), name: "stable-check".to_owned(), attempt };
+    let question = StableQuestion {
+        known_failures: None,
+        metric: &metric,
+        purpose,
+        suspect: suspect.clone(),
+        name: "stable-check".to_owned(),
+        attempt,
+    };
     let Some(result) = question.ask(agent, &mut next.measurements) else { return };
 
     let finding = finding(result.details.stable_reply.as_ref(), before, &occasion, rollout, agent.now);

@@ -7,7 +7,7 @@
 //! | `message` | sends one message, to find out whether stable still answers |
 //! | `health` | says whether stable could take the traffic now |
 
-mod first_test;
+pub(super) mod first_test;
 pub(super) mod health;
 mod message;
 mod schedule;
@@ -19,6 +19,7 @@ use crate::rollout::input::pod::{Pod, PodState};
 use crate::rollout::rules::transition::Transition;
 use crate::rollout::rules::waiting::WaitReason;
 use crate::rollout::state::active::{ActiveRollout, Phase};
+use crate::rollout::state::first_test::FirstTest;
 use crate::rollout::state::recorded::RolloutState;
 use crate::workload::AgentSide;
 use first_test::TestCause;
@@ -72,6 +73,12 @@ pub(crate) fn is_message_pending(agent: &AgentContext<'_>, next: &Transition) ->
         TestTime::NotNeeded | TestTime::Repeats(_) | TestTime::Done => false,
     };
     is_pending && message::first_conversation_metric(agent).is_some()
+}
+
+/// Whether a `test` of ready pods runs now. If it runs later, this schedules the evaluation.
+pub(super) fn is_attempt_due(agent: &AgentContext<'_>, test: &FirstTest, next: &mut Transition) -> bool {
+    let pods = TestedPods { are_complete: true, are_settled: true, were_restarted: false };
+    has_come(schedule(RunningTest::First { last: test, inputs: Some(&test.inputs) }, pods, agent.now), agent, next)
 }
 
 /// Whether a test runs now. If it runs later, this schedules the evaluation.

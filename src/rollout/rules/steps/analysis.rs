@@ -35,7 +35,7 @@ use crate::workload::AgentSide;
 /// How many metrics with a verdict the status names.
 const MAX_NAMED: usize = 3;
 
-pub(super) fn run(
+pub(in crate::rollout::rules) fn run(
     agent: &AgentContext<'_>,
     rollout: &ActiveRollout,
     step: &AnalysisStep,

@@ -13,7 +13,7 @@
 //! 5. Add a [`WaitReason`] for each thing that it waits for.
 
 pub(crate) mod analysis;
-mod pause;
+pub(super) mod pause;
 pub(crate) mod pods;
 mod set_weight;
 
@@ -22,6 +22,8 @@ use crate::decision::RollbackReason;
 use crate::rollout::facts::Fact;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::rules::pods::registration;
+use crate::rollout::rules::release_check::readiness;
+use crate::rollout::rules::step_selection::StepSelection;
 use crate::rollout::rules::waiting::{Wait, WaitReason};
 use crate::rollout::rules::{isolation, replicas};
 use crate::rollout::state::active::{ActiveRollout, PodProgress, StepProgress};
@@ -74,6 +76,12 @@ pub(crate) fn run(
     // Record that all pods were available. A `setWeight` skips this write, because it ends soon.
     if !matches!(step, Step::SetWeight(_)) {
         progress.pods = PodProgress::Available;
+    }
+    // A candidate that ends an outage waits for no other workload.
+    if !StepSelection::of(agent, rollout).is_urgent()
+        && let Some(outcome) = readiness::step_outcome(agent)
+    {
+        return outcome;
     }
     let outcome = match step {
         Step::SetWeight(_) if registration::unregistered(agent, record, AgentSide::Candidate) > 0 => {

@@ -12,7 +12,7 @@ use crate::rollout::rules::waiting::{Wait, WaitReason};
 use crate::rollout::state::active::{ActiveRollout, StepProgress};
 use crate::rollout::state::pods::PodRecord;
 
-pub(super) fn run(
+pub(in crate::rollout::rules) fn run(
     agent: &AgentContext<'_>,
     rollout: &ActiveRollout,
     progress: &mut StepProgress,

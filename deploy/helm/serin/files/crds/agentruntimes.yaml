@@ -104,7 +104,7 @@ spec:
                   type: object
                   required: [kind, name]
                   properties:
-                    kind: { type: string, enum: [Deployment], description: The kind of the workload. }
+                    kind: { type: string, enum: [Deployment, StatefulSet], description: The kind of the workload. A StatefulSet requires follow.inPlace. }
                     name: { type: string, minLength: 1, description: The name of the Deployment. Must match the name of the agent. }
                     service: { type: string, minLength: 1, description: The Service that receives user traffic. Required if several Services select the pods. }
                     port:
@@ -116,6 +116,16 @@ spec:
                         template. If omitted, Serin applies the Deployment from git.
                       type: object
                       properties:
+                        inPlace:
+                          description: >-
+                            If true, the other tool also runs the pods, and Serin tests them after each release. Users get each release first.
+                            Serin writes no workload, and only prepares a revert. Implies checkRelease.
+                          type: boolean
+                        checkRelease:
+                          description: >-
+                            If true, Serin waits for the app's other workloads, fails a release that breaks them, and tests stable after a
+                            release that starts no rollout. Requires the preset safe.
+                          type: boolean
                         revertPaths:
                           description: >-
                             The files and directories that a rollback may restore, relative to the repository root. The source's revertPaths

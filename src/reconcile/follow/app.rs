@@ -1,0 +1,164 @@
+//! Reads the workloads of an app and their pods, for the release check.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use super::live::{foreign, of_others, reader_of, versioned_config_maps};
+use crate::api::names::{AGENT_LABEL, PORT_ANNOTATION, WORKLOAD_LABEL};
+use crate::api::siblings::{SharedPart, workload_name};
+use crate::api::version::Edit;
+use crate::api::workload::{
+    STATEFUL_SET, TESTED_KINDS, Workload, checks_release, followed_deployment, is_in_place, pod_source,
+};
+use crate::cluster::{ClusterError, ClusterReader};
+use crate::ids::AgentKey;
+use crate::object::{Kind, LabelSelector, Object, ObjectKey};
+use crate::reconcile::memory::reference_index::Referent;
+use crate::reconcile::{Controller, all_of};
+use crate::rollout::Deployment;
+use crate::rollout::input::app::{AppWorkload, AppWorkloads, owns_pod};
+use crate::rollout::input::world::World;
+
+/// The parts of each workload, by kind and namespace. Without it, each pass would unpack all
+/// Deployments of its namespace.
+#[derive(Default)]
+pub(crate) struct WorkloadIndex(Mutex<BTreeMap<(Kind, String), Arc<IndexedKind>>>);
+
+#[derive(Default)]
+struct IndexedKind {
+    /// By name. `None`: the last read has failed, or there was none.
+    parts: futures::lock::Mutex<Option<BTreeMap<String, BTreeSet<SharedPart>>>>,
+    /// The workloads that have changed since the last read began.
+    changed: Mutex<BTreeSet<ObjectKey>>,
+}
+
+impl WorkloadIndex {
+    /// The workloads that have one of the `parts`.
+    async fn sharing(
+        &self,
+        cluster: &dyn ClusterReader,
+        kind: &Kind,
+        namespace: &str,
+        parts: &BTreeSet<SharedPart>,
+    ) -> Result<Vec<ObjectKey>, ClusterError> {
+        let indexed = Arc::clone(self.0.lock().entry((kind.clone(), namespace.to_owned())).or_default());
+        let mut stored = indexed.parts.lock().await;
+        let changed = std::mem::take(&mut *indexed.changed.lock());
+        let (mut by_name, current) = match stored.take() {
+            Some(by_name) => (by_name, all_of(cluster, &changed).await?),
+            None => (BTreeMap::new(), cluster.list(kind, Some(namespace)).await?),
+        };
+        for key in &changed {
+            by_name.remove(&key.name);
+        }
+        for workload in current.iter().filter(|live| live.label(WORKLOAD_LABEL).is_none() && !live.is_terminating()) {
+            by_name.insert(workload.name().to_owned(), SharedPart::all_of(workload));
+        }
+        let found = stored.insert(by_name).iter().filter(|(_, own)| !own.is_disjoint(parts));
+        Ok(found.map(|(name, _)| ObjectKey::new(kind.clone(), namespace, name)).collect())
+    }
+
+    /// Returns whether the kind of the `changed` object is indexed in its namespace.
+    fn invalidate(&self, changed: &ObjectKey) -> bool {
+        let all = self.0.lock();
+        let Some(indexed) = all.get(&(changed.kind.clone(), changed.namespace.clone())) else { return false };
+        indexed.changed.lock().insert(changed.clone());
+        true
+    }
+
+    pub(crate) fn clear(&self) {
+        self.0.lock().clear();
+    }
+}
+
+impl Controller {
+    /// Adds the workloads to the world of an agent that checks its releases.
+    pub(crate) async fn observe_app(&self, world: &mut World) {
+        let workload = world.other_tool.as_ref().and_then(|objects| objects.deployment.clone());
+        let Some(workload) = workload.filter(|_| checks_release(&world.agent)) else { return };
+        match self.read_app(world, workload).await {
+            Ok(app) => world.app = Some(app),
+            Err(_) => world.deployments_are_current = false,
+        }
+    }
+
+    /// The agents of which a `changed` workload may be a sibling.
+    pub(crate) async fn agents_beside(&self, changed: &ObjectKey) -> Vec<AgentKey> {
+        if !TESTED_KINDS.contains(&changed.kind)
+            || !self.agents.workloads.invalidate(changed)
+            || self.reference_index.has(&AgentKey::new(&changed.namespace, &changed.name))
+        {
+            return Vec::new();
+        }
+        let Ok(Some(workload)) = foreign(&*self.cluster, changed).await else { return Vec::new() };
+        let parts = SharedPart::all_of(&workload).into_iter();
+        parts.flat_map(|part| self.reference_index.to(&Referent::Siblings(changed.namespace.clone(), part))).collect()
+    }
+
+    /// Listing pods costs a request, so a release that has passed needs none.
+    async fn read_app(&self, world: &World, workload: Arc<Object>) -> Result<AppWorkloads, ClusterError> {
+        let cluster = &*self.cluster;
+        let agent = world.agent.agent_key();
+        let state = world.recorded_state();
+        let open_check = state.release_check().filter(|check| !check.test.result.is_final());
+        let parts = SharedPart::all_of(&workload);
+        let referents = parts.iter().map(|part| Referent::Siblings(agent.namespace.clone(), part.clone()));
+        self.reference_index.add(&agent, referents);
+
+        let mut app = AppWorkloads::default();
+        let mut keys = BTreeSet::new();
+        for kind in TESTED_KINDS {
+            match self.agents.workloads.sharing(reader_of(cluster, &kind), &kind, &agent.namespace, &parts).await {
+                Err(ClusterError::Forbidden { .. }) if kind == STATEFUL_SET => app.lacks_stateful_sets = true,
+                found => keys.extend(found?),
+            }
+        }
+        keys.remove(&workload.key());
+        if !keys.is_empty() {
+            let agents = cluster.keys(&Kind::AGENT_RUNTIME, Some(&agent.namespace)).await?;
+            let others = BTreeSet::from_iter(agents.iter().map(|key| &key.name).filter(|name| **name != agent.name));
+            keys.retain(|key| !others.contains(&key.name));
+        }
+        self.reference_index.add(&agent, keys.iter().cloned().map(Referent::Object));
+        let changed = open_check.map(|check| check.changed_siblings()).unwrap_or_default();
+        for key in &keys {
+            let Some(object) = foreign(cluster, key).await? else { continue };
+            let is_changed = changed.contains(&workload_name(&object).as_str());
+            let pods = if is_changed { Some(pods_of_workload(cluster, &object).await?) } else { None };
+            app.siblings.push(AppWorkload { object, pods });
+        }
+        if is_in_place(&world.agent) {
+            let needs_pods = open_check.is_some() || state.active.is_some() || Deployment::read(&workload).lacks_pods();
+            let pods = if needs_pods { Some(pods_of_workload(cluster, &workload).await?) } else { None };
+            app.config_maps = versioned_config_maps(cluster, &workload).await?;
+            app.own = Some(AppWorkload { object: workload, pods });
+        }
+        Ok(app)
+    }
+}
+
+async fn pods_of_workload(cluster: &dyn ClusterReader, workload: &Object) -> Result<Vec<Arc<Object>>, ClusterError> {
+    let labels = LabelSelector::read(&workload.spec()["selector"]).unwrap_or_default().match_labels;
+    let namespace = Some(workload.namespace());
+    // All pods of a Helm release have the same instance label, so any other one selects fewer.
+    let mut pods = match labels.iter().min_by_key(|(name, _)| *name == AGENT_LABEL) {
+        Some((name, value)) => of_others(cluster).list_labelled(&Kind::POD, namespace, (name, value)).await?,
+        None => of_others(cluster).list(&Kind::POD, namespace).await?,
+    };
+    pods.retain(|pod| owns_pod(&workload.key(), pod));
+    Ok(pods)
+}
+
+/// The pods of an `agent` in place, each with the annotation from which tests take their port.
+pub(crate) async fn tested_pods(cluster: &dyn ClusterReader, agent: &Object) -> Result<Vec<Arc<Object>>, ClusterError> {
+    let Some(key) = followed_deployment(agent) else { return Ok(Vec::new()) };
+    let Some(workload) = foreign(cluster, &key).await? else { return Ok(Vec::new()) };
+    let port = pod_source(&Edit::with_edited_pods(agent)).template().and_then(Workload::target_port);
+    let mut pods = pods_of_workload(cluster, &workload).await?;
+    for pod in &mut pods {
+        Arc::make_mut(pod).set(&["metadata", "annotations", PORT_ANNOTATION], port.map(|port| port.to_string()));
+    }
+    Ok(pods)
+}

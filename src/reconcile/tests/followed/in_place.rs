@@ -1,0 +1,240 @@
+//! `follow.inPlace`.
+
+use AgentHealth::{Degraded, Healthy, Invalid, Progressing};
+
+use super::app::{APP, AppTest, CHECK, TESTS, in_place, tests_for, with_canaries};
+use super::*;
+
+#[test]
+fn a_bad_release_gets_a_pull_request_that_only_a_person_merges() {
+    for kind in ["Deployment", "StatefulSet"] {
+        let mut app = AppTest::in_place(kind);
+        assert!(app.test.guard_message().starts_with("users get each release first"));
+        let good = app.release("1.0", "2.0", 20);
+        app.assert(Healthy, "True", "");
+        assert_eq!(app.take_messages(), 3);
+        app.test.assert_result(&good, "Live(");
+
+        let bad = app.release("2.0 # by", "rude # by", 60);
+        app.assert(Degraded, "False", "stays live until you deploy a revert or a fix; the release has a new image");
+        app.test.assert_result(&bad, "Failed(\"rejected image bot:rude");
+        app.test.assert_result(&bad, "is broken");
+        assert!(!app.test.published("prod/agent/status.yaml").contains("rolled back"));
+        let body = app.host.requests()[0].text.body.clone();
+        assert!(body.contains("may have migrated data") && !body.contains("cannot tell"), "{body}");
+        app.host.approve(1);
+        app.take_messages();
+        app.test.restart();
+        app.test.run_for(600);
+        assert_eq!((app.tip(), app.host.requests().len(), app.take_messages()), (bad, 1, 0));
+
+        app.host.squash(1, "A Reviewer", None).unwrap();
+        app.test.fetch();
+        app.test.run_for(10);
+        app.assert(Degraded, "False", "to deploy the revert");
+        app.deploy(20);
+        app.assert(Healthy, "True", "");
+        assert_eq!(app.take_messages(), 3);
+        let written = [Kind::AGENT_RUNTIME, Kind::AGENT_ROLLOUT, Kind::ROLLOUT_ANALYSIS, Kind::CONFIG_MAP];
+        for write in app.test.cluster.write_log().iter().filter(|write| write.manager.starts_with("serin")) {
+            assert!(written.contains(&write.key.kind) && write.key.name != "prompt", "{}", write.key);
+        }
+    }
+}
+
+#[test]
+fn an_outage_changes_nothing_in_git_and_the_release_passes_afterwards() {
+    for outage in ["down", "no-vague"] {
+        let mut app = AppTest::in_place("Deployment");
+        *app.vendor.lock() = outage;
+        let commit = app.release("1.0", "2.0", 60);
+        app.assert(Progressing, "Unknown", "the app gives no answer");
+        app.test.run_for(120);
+        app.assert(Degraded, "False", &format!("git revert {}", commit.short()));
+        *app.vendor.lock() = "";
+        app.test.run_for(180);
+        app.assert(Healthy, "True", "");
+        assert_eq!((app.tip(), app.host.requests().len()), (commit, 0));
+    }
+}
+
+#[test]
+fn a_case_that_the_last_good_version_fails_blames_no_release_until_it_has_passed() {
+    let mut app = AppTest::in_place("Deployment");
+    *app.vendor.lock() = "stale";
+    app.test.push_files(&[(TESTS, tests_for(&["rude", "vague", "stale"]))]);
+    assert!(app.test.guard_message().contains("case \"stale\" failed"), "{}", app.test.guard_message());
+    app.release("1.0", "2.0", 30);
+    app.assert(Healthy, "True", "");
+    *app.vendor.lock() = "";
+    app.release("2.0", "3.0", 30);
+    app.release("3.0", "stale", 30);
+    app.assert(Degraded, "False", "stays live");
+}
+
+#[test]
+fn pods_that_have_not_read_a_config_map_get_no_verdict() {
+    let mut app = AppTest::in_place("StatefulSet");
+    let advice = "ConfigMap prompt; run `kubectl -n prod rollout restart statefulset/agent`";
+    let commit = app.release("brief", "rude", 60);
+    app.assert(Degraded, "Unknown", advice);
+    assert_eq!(app.take_messages(), 0);
+    app.restart(30);
+    app.test.assert_result(&commit, "is broken");
+    assert!(!app.test.health().1.contains("new image"));
+    app.release("rude", "brief", 60);
+    app.assert(Degraded, "Unknown", advice);
+    app.restart(30);
+    app.assert(Healthy, "True", "");
+}
+
+#[test]
+fn a_restart_is_tested_and_blames_no_commit() {
+    let mut app = AppTest::in_place("Deployment");
+    *app.vendor.lock() = "down";
+    app.restart(150);
+    app.assert(Degraded, "False", "the app gives no answer");
+    assert!(!app.test.health().1.contains("revert"));
+    *app.vendor.lock() = "";
+    app.restart(20);
+    app.assert(Healthy, "True", "");
+}
+
+#[test]
+fn a_release_is_tested_again_if_its_revert_has_not_helped() {
+    let mut app = AppTest::in_place("Deployment");
+    *app.vendor.lock() = "vague";
+    app.release("1.0", "2.0", 30);
+    app.release("2.0", "1.0", 30);
+    app.assert(Degraded, "False", "the last good version is back");
+    *app.vendor.lock() = "";
+    app.release("1.0", "2.0", 30);
+    app.assert(Healthy, "True", "");
+}
+
+#[test]
+fn corrected_tests_or_a_retry_end_a_rejection_and_its_pull_request() {
+    for edits_tests in [true, false] {
+        let mut app = AppTest::in_place("Deployment");
+        *app.vendor.lock() = "vague";
+        app.release("1.0", "2.0", 30);
+        if edits_tests {
+            app.test.push_files(&[(TESTS, tests_for(&["rude"]))]);
+        } else {
+            *app.vendor.lock() = "";
+            app.test.steer("retry", "/status/lastResult/rollout");
+        }
+        app.test.run_for(60);
+        app.assert(Healthy, "True", "");
+        assert_eq!(format!("{:?}", app.host.requests()[0].request.state), "Closed");
+    }
+}
+
+#[test]
+fn only_pods_that_definitely_fail_get_a_pull_request() {
+    let mut app = AppTest::in_place("StatefulSet");
+    app.release("1.0 # by", "bad # by", 330);
+    app.assert(Degraded, "Unknown", "the new pods of StatefulSet/agent are not ready after 5m");
+    assert_eq!(app.host.requests().len(), 0);
+    app.test.add_pod_fault("typo", json!({"waits": "ImagePullBackOff"}));
+    let commit = app.release("bad", "typo", 150);
+    app.test.assert_result(&commit, "StatefulSet/agent cannot pull the image bot:typo");
+    assert_eq!(app.host.requests().len(), 1);
+}
+
+#[test]
+fn a_newer_release_replaces_the_tests_and_the_manual_mode_only_reports() {
+    let mut app = AppTest::in_place("Deployment");
+    let rollout = "rollback: {mode: manual}, steps: [{analysis: {templateName: smoke}}, {pause: {duration: 2m}}]";
+    app.test.push_files(&[(AGENT, in_place("Deployment", rollout))]);
+    app.release("1.0", "2.0", 30);
+    let bad = app.release("2.0", "rude", 30);
+    app.assert(Degraded, "False", &format!("run `git revert {}`", bad.short()));
+    assert_eq!((app.tip(), app.host.requests().len()), (bad, 0));
+}
+
+#[test]
+fn a_lost_state_does_not_pass_the_rejected_version() {
+    let mut app = AppTest::in_place("Deployment");
+    let bad = app.release("1.0", "rude", 30);
+    app.test.cluster.delete_by_hand("kubectl", &key(Kind::AGENT_ROLLOUT, "agent"));
+    app.test.restart();
+    app.test.run_for(60);
+    app.assert(Degraded, "False", "case \"rude\" is broken");
+    assert_eq!(app.tip(), bad);
+}
+
+#[test]
+fn an_app_moves_to_canaries_and_back_and_always_has_a_pod() {
+    let mut app = AppTest::in_place("Deployment");
+    app.test.push_files(&[(AGENT, with_canaries())]);
+    assert_eq!(app.test.serving(), [1, 0]);
+    app.release("replicas: 1", "replicas: 0", 30);
+    app.assert(Healthy, "True", "");
+    app.release("1.0", "2.0", 60);
+    app.test.push_files(&[(AGENT, in_place("Deployment", CHECK))]);
+    app.test.run_for(300);
+    app.test.assert_status(Degraded, "Serin's pods keep serving until Deployment agent has ready pods");
+    assert_eq!(app.test.serving(), [1, 1]);
+    app.release("replicas: 0", "replicas: 1", 30);
+    app.assert(Healthy, "True", "");
+    assert_eq!(app.test.versions(), ["none", "none"]);
+}
+
+#[test]
+fn a_switch_to_canaries_neither_starts_nor_pushes_the_version_before_a_rejected_one() {
+    let mut app = AppTest::in_place("Deployment");
+    app.release("1.0", "rude", 30);
+    app.test.push_files(&[(AGENT, with_canaries())]);
+    app.test.run_for(60);
+    assert_eq!(app.test.versions(), ["1 bot:rude brief", "none"]);
+    assert!(app.test.in_git(APP).contains("rude"));
+    app.assert(Degraded, "False", "has rejected");
+}
+
+#[test]
+fn fields_that_need_two_versions_are_refused() {
+    let mut app = AppTest::in_place("StatefulSet");
+    let valid = in_place("StatefulSet", CHECK);
+    for (old, new, words) in [
+        ("steps: [", "steps: [{setWeight: 0}, ", "use only analyses and timed pauses"),
+        ("steps: [", "steps: [{pause: {}}, ", "use only analyses and timed pauses"),
+        (CHECK, "", "requires an `analysis` step"),
+        ("steps:", "trafficRouting: {mode: mesh}, steps:", "spec.rollout.trafficRouting"),
+        ("rollout:", "runtime: {replicas: 2}, rollout:", "set the replicas in the workload"),
+        ("preset: safe, ", "", "requires the preset `safe`"),
+        ("inPlace: true, ", "", "a StatefulSet cannot run two versions"),
+    ] {
+        app.test.push_files(&[(AGENT, valid.replace(old, new))]);
+        app.test.assert_status(Invalid, words);
+    }
+}
+
+#[test]
+fn the_verdict_names_the_pull_request_and_a_rollback_outside_git_gets_a_warning() {
+    let mut app = AppTest::in_place("Deployment");
+    let good = app.test.live(Kind::DEPLOYMENT, "agent").unwrap().spec().clone();
+    let bad = app.release("1.0 # by", "rude # by", 0);
+    app.test.run_looking(30, |test| {
+        let is_final = test.condition("Released").unwrap()["reason"] == "Rejected";
+        assert!(!is_final || test.message().contains("waiting for a person to review"), "{}", test.message());
+    });
+    let body = app.host.requests()[0].text.body.clone();
+    assert!(body.contains("users get it until") && !body.contains("doubt"), "{body}");
+    app.patch(&json!({"spec": good}), 30);
+    app.assert(Healthy, "True", &format!("the rejected commit {} is not reverted", bad.short()));
+    app.release("rude", "1.0", 30);
+    assert!(!app.test.message().contains("not reverted"), "{}", app.test.message());
+}
+
+#[test]
+fn an_agent_keeps_following_when_follow_loses_its_last_field() {
+    let mut app = AppTest::in_place("Deployment");
+    let agent = in_place("Deployment", CHECK).replace("inPlace: true, revertPaths: [app]", "");
+    let generation = app.test.live_agent().unwrap().generation();
+    app.test.push_files(&[(AGENT, agent)]);
+    app.test.run_for(120);
+    let live = app.test.live_agent().unwrap();
+    assert_eq!((live.generation(), live.spec()["workloadRef"]["follow"].is_object()), (generation + 1, true));
+    assert_eq!(app.test.versions(), ["1 bot:1.0 brief", "none"]);
+}

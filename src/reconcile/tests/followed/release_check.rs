@@ -1,0 +1,105 @@
+//! `follow.checkRelease`: the app's other workloads, and the commits that start no rollout.
+
+use AgentHealth::{Degraded, Healthy, Progressing};
+
+use super::app::{APP, AppTest};
+use super::*;
+
+#[test]
+fn a_release_that_breaks_only_the_worker_fails_and_is_not_reverted() {
+    for mut app in [AppTest::followed(), AppTest::in_place("Deployment")] {
+        app.test.add_pod_fault("typo", json!({"waits": "ImagePullBackOff"}));
+        for (tag, words) in [("rude", "is broken"), ("down", "gives no answer"), ("typo", "cannot pull the image")] {
+            let bad = app.release("1.0 # worker", &format!("{tag} # worker"), 150);
+            for words in [words, "Deployment/worker", &format!("git revert {}", bad.short())] {
+                app.assert(Degraded, "False", words);
+            }
+            assert_eq!(app.tip(), bad);
+            app.release(tag, "1.0", 30);
+            app.assert(Healthy, "True", "");
+            app.test.assert_result(&bad, "Failed(");
+        }
+    }
+}
+
+#[test]
+fn without_the_field_a_worker_causes_no_message() {
+    let mut app = AppTest::followed();
+    app.test.push_files(&[(AGENT, following("replicas: 1", STEPS))]);
+    app.release("1.0 # worker", "down # worker", 200);
+    assert_eq!(app.take_messages(), 0);
+}
+
+#[test]
+fn the_tests_wait_for_the_worker_and_do_not_run_again_after_the_promotion() {
+    let mut app = AppTest::followed();
+    app.test.add_pod_fault("worker", json!({"startsIn": 20}));
+    app.release("1.0", "2.0", 20);
+    app.assert(Progressing, "Unknown", "waiting for the pods of Deployment/worker");
+    app.test.run_looking(400, |test| assert!(!test.message().contains("testing the running release")));
+    app.assert(Healthy, "True", "");
+    app.take_messages();
+    let writes = app.test.cluster.write_log().len();
+    app.test.restart();
+    app.test.run_for(600);
+    assert_eq!((app.take_messages(), app.test.cluster.write_log().len()), (0, writes));
+}
+
+#[test]
+fn a_worker_that_changes_after_the_tests_of_a_rollout_is_tested_after_its_promotion() {
+    let mut app = AppTest::followed();
+    app.release("1.0 # by", "2.0 # by", 60);
+    app.release("1.0 # worker", "rude # worker", 300);
+    assert_eq!(app.test.pods_of("agent-stable"), "1 bot:2.0 brief");
+    app.assert(Degraded, "False", "is broken");
+}
+
+#[test]
+fn a_shared_image_with_which_the_worker_fails_is_reverted_for_both() {
+    for fault in [json!({"failure": "crash", "failsAfter": 1}), json!({"startsIn": 9999})] {
+        let mut app = AppTest::followed();
+        let good = app.test.in_git(APP);
+        app.test.add_pod_fault("worker", fault);
+        let commit = app.release("1.0", "2.0", 0);
+        app.test.run_looking(360, |test| assert_eq!(test.serving(), [1, 0]));
+        app.test.assert_result(&commit, "Deployment/worker");
+        assert_eq!(app.test.in_git(APP), good, "{}", app.test.message());
+    }
+}
+
+#[test]
+fn a_worker_that_was_down_before_gets_no_commit_reverted() {
+    let mut app = AppTest::followed();
+    app.test.add_pod_fault("worker", json!({"waits": "CreateContainerConfigError"}));
+    app.release("1.0 # worker", "1.0.1 # worker", 150);
+    app.test.write(APP, &app.test.in_git(APP).replace("1.0.1", "1.0"));
+    let commit = app.release("1.0", "2.0", 500);
+    assert_eq!((app.tip(), app.test.pods_of("agent-stable").as_str()), (commit, "1 bot:2.0 brief"));
+    app.assert(Degraded, "False", "Deployment/worker cannot start a container");
+}
+
+#[test]
+fn a_worker_that_fails_both_versions_is_named_with_its_commit() {
+    for (tag, words) in [("down", "neither version answers, and"), ("rude", "case \"rude\" is broken")] {
+        let mut app = AppTest::followed();
+        let commit = app.release("1.0", tag, 400);
+        for words in [words, "changed Deployment/worker", &format!("git revert {}", commit.short())] {
+            app.assert(Degraded, "False", words);
+        }
+        assert_eq!(app.tip(), commit);
+    }
+}
+
+#[test]
+fn a_deployed_commit_that_changes_no_pod_is_tested_and_cleared_if_the_app_recovers() {
+    let mut app = AppTest::followed();
+    *app.vendor.lock() = "vague";
+    app.test.write("app/secret.yaml", "key: new\n");
+    app.test.fetch();
+    let commit = app.tip();
+    app.patch(&json!({"metadata": {"annotations": {REVISION_ANNOTATION: commit}}}), 20);
+    app.test.assert_result(&commit, "Failed(\"the running release fails");
+    *app.vendor.lock() = "";
+    app.test.run_for(60);
+    app.test.assert_result(&commit, "Live(");
+}

@@ -1,0 +1,220 @@
+//! The workloads whose pods another tool runs, and how far their own updates have come.
+
+use std::sync::Arc;
+
+use jiff::{SignedDuration, Timestamp};
+
+use crate::api::duration::after;
+use crate::api::names::{REVISION_HASH_LABEL, TEMPLATE_HASH_LABEL};
+use crate::api::siblings::workload_name;
+use crate::api::workload::STATEFUL_SET;
+use crate::object::{Object, ObjectKey};
+use crate::rollout::input::deployment::Deployment;
+use crate::rollout::input::pod::{Pod, PodState, created, has_broken_container, time, why_failing};
+use crate::workload::AgentSide;
+
+/// A pod without a readiness probe is ready before its first crash.
+const READY_TIME: SignedDuration = SignedDuration::from_secs(4);
+
+/// A pod in a crash loop is ready for a moment after each restart.
+const READY_TIME_AFTER_RESTART: SignedDuration = SignedDuration::from_secs(30);
+
+/// What the release check reads.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct AppWorkloads {
+    /// The agent's workload, if it runs in place.
+    pub(crate) own: Option<AppWorkload>,
+    /// The ConfigMaps of `own` that are part of its version.
+    pub(crate) config_maps: Vec<Arc<Object>>,
+    pub(crate) siblings: Vec<AppWorkload>,
+    /// Whether Serin may not list StatefulSets.
+    pub(crate) lacks_stateful_sets: bool,
+}
+
+/// A Deployment or a StatefulSet.
+#[derive(Clone, Debug)]
+pub(crate) struct AppWorkload {
+    pub(crate) object: Arc<Object>,
+    /// `None`: they were not read.
+    pub(crate) pods: Option<Vec<Arc<Object>>>,
+}
+
+/// Each text follows the name of the workload.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum UpdateProgress {
+    Complete,
+    NoReplicas,
+    /// All pods are ready. The update is complete if they stay ready until this time.
+    Settling(Timestamp),
+    /// `since` is the last change of a pod.
+    Updating {
+        since: Timestamp,
+        runs_unready: bool,
+    },
+    /// Its settings keep it from replacing its pods.
+    Held(String),
+    /// An unready pod of an earlier revision blocks the update.
+    Stuck(String),
+    /// A new pod cannot start, or keeps crashing.
+    Failing {
+        why: String,
+        since: Timestamp,
+    },
+}
+
+impl AppWorkload {
+    pub(crate) fn name(&self) -> String {
+        workload_name(&self.object)
+    }
+
+    /// Both kinds report their replicas in the same fields.
+    pub(crate) fn counts(&self) -> Deployment {
+        Deployment::read(&self.object)
+    }
+
+    pub(crate) fn progress(&self, now: Timestamp) -> UpdateProgress {
+        let counts = self.counts();
+        if counts.desired == 0 {
+            return UpdateProgress::NoReplicas;
+        }
+        if self.object.spec()["paused"] == true {
+            return UpdateProgress::Held(format!("is paused; run `{}`", self.rollout_command("resume")));
+        }
+        if !counts.is_observed || self.pods.is_none() {
+            return UpdateProgress::Updating { since: now, runs_unready: false };
+        }
+        let pods = self.live_pods(now);
+        let revision = self.current_revision(&pods);
+        let (new, old): (Vec<_>, Vec<_>) = pods.iter().partition(|pod| self.revision_of(pod) == revision);
+        if let Some(pod) = new.iter().find(|pod| has_broken_container(pod.object)) {
+            return UpdateProgress::Failing { why: self.failure_of(pod), since: created(pod.object) };
+        }
+        if let Some(obstacle) = self.obstacle(&old) {
+            return obstacle;
+        }
+        let ready = Vec::from_iter(new.iter().filter(|pod| pod.state == PodState::Ready));
+        if !old.is_empty() || ready.len() < counts.desired as usize {
+            let since = new.iter().map(|pod| pod.since).max().unwrap_or(Timestamp::MIN);
+            return UpdateProgress::Updating { since, runs_unready: new.iter().any(|pod| pod.runs_unready()) };
+        }
+        let settles_at =
+            |pod: &Pod<'_>| after(pod.since, if pod.restarts > 0 { READY_TIME_AFTER_RESTART } else { READY_TIME });
+        match ready.iter().map(|pod| settles_at(pod)).max() {
+            Some(at) if at > now => UpdateProgress::Settling(at),
+            Some(_) | None => UpdateProgress::Complete,
+        }
+    }
+
+    /// Whether a container has run since before this time. A node's clock can be behind, so the
+    /// creation of the pod counts too.
+    pub(crate) fn has_container_older_than(&self, change: Timestamp, now: Timestamp) -> bool {
+        self.live_pods(now).iter().filter(|pod| created(pod.object) < change).any(|pod| {
+            let statuses = pod.object.at("/status/containerStatuses").and_then(|all| all.as_array());
+            let mut starts =
+                statuses.into_iter().flatten().map(|status| time(&status["state"]["running"]["startedAt"]));
+            starts.any(|start| start.is_some_and(|start| start < change))
+        })
+    }
+
+    pub(crate) fn rollout_command(&self, verb: &str) -> String {
+        format!("kubectl -n {} rollout {verb} {}", self.object.namespace(), self.name().to_lowercase())
+    }
+
+    fn live_pods(&self, now: Timestamp) -> Vec<Pod<'_>> {
+        let pods = self.pods.iter().flatten().filter_map(|pod| Pod::read_as(pod, AgentSide::Stable, now));
+        pods.filter(|pod| !matches!(pod.state, PodState::Terminating | PodState::OverLimit)).collect()
+    }
+
+    fn revision_of<'a>(&self, pod: &Pod<'a>) -> Option<&'a str> {
+        pod.object.label(if self.object.is_of(&STATEFUL_SET) { REVISION_HASH_LABEL } else { TEMPLATE_HASH_LABEL })
+    }
+
+    /// A Deployment does not name its revision, but it counts the pods that have it.
+    fn current_revision<'a>(&'a self, pods: &[Pod<'a>]) -> Option<&'a str> {
+        if self.object.is_of(&STATEFUL_SET) {
+            return self.object.text("/status/updateRevision");
+        }
+        let updated = self.counts().updated as usize;
+        let count = |revision| pods.iter().filter(|pod| self.revision_of(pod) == revision).count();
+        let fitting = pods.iter().filter(|pod| count(self.revision_of(pod)) == updated);
+        self.revision_of(fitting.max_by_key(|pod| created(pod.object))?)
+    }
+
+    /// Why a StatefulSet does not replace its `old` pods.
+    fn obstacle(&self, old: &[&Pod<'_>]) -> Option<UpdateProgress> {
+        if !self.object.is_of(&STATEFUL_SET) {
+            return None;
+        }
+        let delete = |pod: &Pod<'_>| format!("kubectl -n {} delete pod {}", pod.object.namespace(), pod.object.name());
+        let first = old.first()?;
+        let strategy = &self.object.spec()["updateStrategy"];
+        if strategy["type"] == "OnDelete" {
+            let why = format!("has the update strategy OnDelete, and an outdated pod; run `{}`", delete(first));
+            return Some(UpdateProgress::Held(why));
+        }
+        if strategy["rollingUpdate"]["partition"].as_u64() > Some(0) {
+            return Some(UpdateProgress::Held("has a partition, and outdated pods; set the partition to 0".to_owned()));
+        }
+        let unready = old.iter().find(|pod| pod.state != PodState::Ready)?;
+        let why = format!("does not replace its unready pod {}; run `{}`", unready.object.name(), delete(unready));
+        Some(UpdateProgress::Stuck(why))
+    }
+
+    fn failure_of(&self, pod: &Pod<'_>) -> String {
+        let place = format!("-n {} {}", self.object.namespace(), pod.object.name());
+        if let Some((image, _)) = pod.failed_pull() {
+            return format!("cannot pull the image {image}");
+        }
+        if let Some(exit) = pod.exit() {
+            return format!("keeps crashing: {} (see `kubectl logs {place}`)", exit.words);
+        }
+        let reason = why_failing(pod.object).and_then(|state| state["reason"].as_str()).unwrap_or_default();
+        format!("cannot start a container: {reason} (see `kubectl describe pod {place}`)")
+    }
+}
+
+/// Whether a `workload` controls a `pod`. Its selector can also match the pods of Jobs, of workers
+/// and of Serin.
+pub(crate) fn owns_pod(workload: &ObjectKey, pod: &Object) -> bool {
+    let name = workload.name.as_str();
+    let (kind, name) = match pod.label(TEMPLATE_HASH_LABEL) {
+        _ if workload.kind == STATEFUL_SET => ("StatefulSet", name.to_owned()),
+        Some(hash) => ("ReplicaSet", format!("{name}-{hash}")),
+        None => return false,
+    };
+    let owners = pod.at("/metadata/ownerReferences").and_then(|owners| owners.as_array());
+    owners.into_iter().flatten().any(|owner| owner["kind"] == kind && owner["name"] == *name)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    /// A StatefulSet whose status has equal revisions, as after a revert, and an unready old pod.
+    fn progress_with(spec: &Value) -> UpdateProgress {
+        let object = |value| Arc::new(Object::from_value(value).unwrap());
+        let metadata = json!({"name": "bot-0", "namespace": "shop", "labels": {REVISION_HASH_LABEL: "bad"}});
+        let pod = object(json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata}));
+        let set = object(json!({
+            "apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "bot", "namespace": "shop"},
+            "spec": spec, "status": {"observedGeneration": 1, "currentRevision": "good", "updateRevision": "good"},
+        }));
+        AppWorkload { object: set, pods: Some(vec![pod]) }.progress(Timestamp::UNIX_EPOCH)
+    }
+
+    #[test]
+    fn an_update_that_cannot_end_names_its_cause() {
+        for (spec, words) in [
+            (json!({}), "Stuck(\"does not replace its unready pod bot-0; run `kubectl -n shop delete pod bot-0`"),
+            (json!({"updateStrategy": {"type": "OnDelete"}}), "Held(\"has the update strategy OnDelete"),
+            (json!({"updateStrategy": {"rollingUpdate": {"partition": 1}}}), "Held(\"has a partition"),
+            (json!({"paused": true}), "Held(\"is paused"),
+            (json!({"replicas": 0}), "NoReplicas"),
+        ] {
+            let progress = format!("{:?}", progress_with(&spec));
+            assert!(progress.starts_with(words), "{progress}");
+        }
+    }
+}

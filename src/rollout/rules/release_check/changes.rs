@@ -1,0 +1,108 @@
+//! Compares the live release with the record. Any change asks for a new test.
+
+use std::collections::BTreeMap;
+
+use jiff::{SignedDuration, Timestamp};
+
+use super::testing;
+use crate::api::siblings::template_digest;
+use crate::api::version::content::digest_of;
+use crate::api::workload::{RestartMarkers, images_of};
+use crate::object::{Object, short_hash};
+use crate::rollout::input::app::{AppWorkload, AppWorkloads};
+use crate::rollout::input::context::AgentContext;
+use crate::rollout::input::pod::time;
+use crate::rollout::state::active::{ActiveRollout, Phase};
+use crate::rollout::state::first_test::FirstTestResult;
+use crate::rollout::state::recorded::RolloutState;
+use crate::rollout::state::release_check::{
+    ObservedConfigMap, ObservedRelease, ObservedSibling, ReleaseCheck, SiblingChange,
+};
+
+/// A change settles for 3 seconds, and Kubernetes rounds the start of a container down.
+const OBSERVATION_DELAY: SignedDuration = SignedDuration::from_secs(5);
+
+pub(super) fn observe(agent: &AgentContext<'_>, app: &AppWorkloads, state: &RolloutState, check: &mut ReleaseCheck) {
+    let before = &check.release;
+    let mut siblings = BTreeMap::new();
+    for sibling in &app.siblings {
+        let mut observed = observe_sibling(sibling, before.siblings.get(&sibling.name()));
+        // The workloads that exist when the check is turned on are no part of a release.
+        if agent.state.release_check().is_none() {
+            observed.change = None;
+        }
+        siblings.insert(sibling.name(), observed);
+    }
+    let config_maps = app
+        .config_maps
+        .iter()
+        .map(|live| (live.name().to_owned(), observe_config_map(live, before.config_maps.get(live.name()), agent.now)));
+    let release = ObservedRelease {
+        commit: state.commit_without_version(&agent.key.namespace).or_else(|| before.commit.clone()),
+        restart: app.own.as_ref().and_then(|own| RestartMarkers::of(&own.object.spec()["template"]).digest()),
+        config_maps: config_maps.collect(),
+        siblings,
+    };
+    let version = &agent.candidate.as_ref().unwrap_or(&agent.stable).digest;
+    if check.test.version != *version || differs(before, &release) {
+        check.since = agent.now;
+        check.test.version = version.clone();
+        check.test.attempts = 0;
+        check.test.result = FirstTestResult::Pending;
+        check.evidence.is_rollout_outdated |= state.active.as_ref().is_some_and(has_begun_tests);
+    }
+    check.release = release;
+
+    // A rollout reads edited tests by itself. For a rejected version, they are a change too.
+    if agent.candidate.is_some()
+        && let Some(inputs) = testing::current_inputs(agent).filter(|inputs| *inputs != check.test.inputs)
+    {
+        check.test.inputs = inputs;
+        if agent.state.active.is_none() {
+            check.since = agent.now;
+        }
+    }
+}
+
+fn differs(before: &ObservedRelease, now: &ObservedRelease) -> bool {
+    before.commit != now.commit || before.restart != now.restart || before.templates() != now.templates()
+}
+
+fn has_begun_tests(rollout: &ActiveRollout) -> bool {
+    !matches!(&rollout.phase, Phase::Stepping(progress) if progress.steps_done == 0 && progress.analysis.is_none())
+}
+
+fn observe_sibling(sibling: &AppWorkload, before: Option<&ObservedSibling>) -> ObservedSibling {
+    let template = template_digest(&sibling.object);
+    let images = short_hash(Vec::from_iter(images_of(&sibling.object)).join(" ").as_bytes());
+    let change = match before {
+        Some(before) if before.template == template => before.change,
+        Some(before) => Some(SiblingChange {
+            has_new_image: before.images != images || before.change.is_some_and(|change| change.has_new_image),
+            was_down: before.is_down,
+        }),
+        None => Some(SiblingChange { has_new_image: true, was_down: false }),
+    };
+    // A workload that only scales up is not down.
+    let counts = sibling.counts();
+    let is_down = counts.lacks_pods() && (change.is_some() || counts.available == 0 || counts.has_exceeded_deadline);
+    ObservedSibling { template, images, is_down, change }
+}
+
+fn observe_config_map(live: &Object, before: Option<&ObservedConfigMap>, now: Timestamp) -> ObservedConfigMap {
+    let digest = digest_of(live);
+    let written_at = last_write(live);
+    let changed_at = match before {
+        Some(before) if before.digest == digest => before.changed_at,
+        Some(before) if written_at > before.written_at => written_at,
+        // An update that only removes a key can leave these times as they are.
+        Some(_) => now.checked_sub(OBSERVATION_DELAY).ok(),
+        None => None,
+    };
+    ObservedConfigMap { digest, written_at, changed_at }
+}
+
+/// Serin can see a change much later than the pods do, so it takes the time of the API server.
+fn last_write(config_map: &Object) -> Option<Timestamp> {
+    config_map.at("/metadata/managedFields")?.as_array()?.iter().filter_map(|entry| time(&entry["time"])).max()
+}

@@ -1,0 +1,168 @@
+//! Whether the workloads that another tool runs are ready for a test. Their pods decide, because
+//! the health that a tool reports can be outdated.
+
+use jiff::{SignedDuration, Timestamp};
+
+use crate::api::duration::{after, render_duration};
+use crate::api::siblings::{SharedPart, template_digest};
+use crate::api::workload::images_of;
+use crate::decision::RollbackReason;
+use crate::rollout::input::app::{AppWorkload, UpdateProgress};
+use crate::rollout::input::context::AgentContext;
+use crate::rollout::rules::steps::{CandidateFailure, StepOutcome};
+use crate::rollout::rules::waiting::{Wait, WaitReason};
+use crate::rollout::state::failure::FailureEvidence;
+use crate::rollout::state::release_check::ReleaseCheck;
+
+/// No watch shows these pods, and a crash need not change the status of their workload.
+pub(in crate::rollout::rules) const POD_POLL: SignedDuration = SignedDuration::from_secs(10);
+
+/// How long a pipeline or Reloader gets to restart the pods, until Serin asks a person.
+const RESTART_TIME: SignedDuration = SignedDuration::from_secs(30);
+
+/// From good to bad.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Readiness {
+    Ready,
+    /// `what` follows the words "waiting for".
+    Waiting {
+        what: String,
+        until: Timestamp,
+    },
+    /// There is no verdict until a person acts.
+    Blocked(String),
+    /// Pods fail, and the agent's version may be innocent.
+    Failed(String),
+    /// Pods fail that have the agent's new image or ConfigMap.
+    FailedByVersion(String),
+}
+
+/// The worst state of all workloads.
+pub(crate) fn of_app(agent: &AgentContext<'_>, check: &ReleaseCheck) -> Readiness {
+    of_siblings(agent, check).fold(of_own(agent, check), Readiness::max)
+}
+
+/// What the workloads mean for a step. `None`: it can run. A sibling that fails for another reason
+/// holds no rollout, and the check after the promotion reports it.
+pub(in crate::rollout::rules) fn step_outcome(agent: &AgentContext<'_>) -> Option<StepOutcome> {
+    let check = agent.state.release_check()?;
+    let siblings =
+        of_siblings(agent, check).filter(|state| !matches!(state, Readiness::Blocked(_) | Readiness::Failed(_)));
+    let wait = |reason: WaitReason, until| StepOutcome::Waiting(Wait { until: Some(until), ..reason.into() });
+    Some(match siblings.fold(of_own(agent, check), Readiness::max) {
+        Readiness::Ready => return None,
+        Readiness::Waiting { what, until } => wait(WaitReason::Workload(what), until),
+        Readiness::Blocked(why) | Readiness::Failed(why) => {
+            wait(WaitReason::WorkloadProblem(why), after(agent.now, POD_POLL))
+        }
+        Readiness::FailedByVersion(detail) => StepOutcome::Failed(CandidateFailure {
+            reason: RollbackReason::PodUnhealthy,
+            waiting: WaitReason::WorkloadProblem(detail.clone()),
+            detail,
+            evidence: FailureEvidence::NONE,
+        }),
+    })
+}
+
+/// The workload of an agent in place.
+pub(crate) fn of_own(agent: &AgentContext<'_>, check: &ReleaseCheck) -> Readiness {
+    let Some(own) = agent.world.app.as_ref().and_then(|app| app.own.as_ref()) else { return Readiness::Ready };
+    match own.progress(agent.now) {
+        UpdateProgress::NoReplicas => waiting(agent, format!("{} to have replicas", own.name())),
+        UpdateProgress::Complete => match unread_config_map(agent, own, check) {
+            Some(why) => judge(agent, own, UpdateProgress::Held(why), check),
+            None => Readiness::Ready,
+        },
+        // A probe can depend on the model's vendor, so a deadline alone blames no version.
+        UpdateProgress::Updating { since, .. } => {
+            judge(agent, own, UpdateProgress::Updating { since, runs_unready: false }, check)
+        }
+        progress => judge(agent, own, progress, check),
+    }
+}
+
+/// The siblings that have changed since the last pass of the tests.
+pub(super) fn of_siblings(agent: &AgentContext<'_>, check: &ReleaseCheck) -> impl Iterator<Item = Readiness> {
+    agent.world.app.iter().flat_map(|app| &app.siblings).filter_map(|sibling| {
+        let recorded = check.release.siblings.get(&sibling.name());
+        let Some(recorded) = recorded.filter(|recorded| recorded.template == template_digest(&sibling.object)) else {
+            // The next record has this change. A tool that fails halfway must not hold the rollout.
+            return super::is_observable(agent, &agent.state).then(|| waiting(agent, update_of(sibling)));
+        };
+        let change = recorded.change?;
+        Some(match sibling.progress(agent.now) {
+            // People update such a workload by hand, and perhaps much later.
+            UpdateProgress::Held(_) => Readiness::Ready,
+            progress => match judge(agent, sibling, progress, check) {
+                Readiness::FailedByVersion(why) if change.was_down || !shares_change(agent, sibling) => {
+                    Readiness::Failed(why)
+                }
+                readiness => readiness,
+            },
+        })
+    })
+}
+
+/// Applies the deadline of each state.
+fn judge(
+    agent: &AgentContext<'_>,
+    workload: &AppWorkload,
+    progress: UpdateProgress,
+    check: &ReleaseCheck,
+) -> Readiness {
+    let name = workload.name();
+    let has_lasted = |since: Timestamp, limit| agent.now >= after(since.max(check.since), limit);
+    let deadline = agent.progress_deadline();
+    match progress {
+        UpdateProgress::Complete | UpdateProgress::NoReplicas => Readiness::Ready,
+        UpdateProgress::Settling(until) => Readiness::Waiting { what: update_of(workload), until },
+        UpdateProgress::Held(why) | UpdateProgress::Stuck(why) if has_lasted(check.since, RESTART_TIME) => {
+            Readiness::Blocked(format!("{name} {why}"))
+        }
+        UpdateProgress::Failing { why, since }
+            if has_lasted(since, agent.safeguards.failure_deadline.unwrap_or(deadline).min(deadline)) =>
+        {
+            Readiness::FailedByVersion(format!("{name} {why}"))
+        }
+        UpdateProgress::Held(why) | UpdateProgress::Failing { why, .. } => {
+            waiting(agent, format!("{name}, which {why}"))
+        }
+        UpdateProgress::Updating { since, runs_unready } if has_lasted(since, deadline) => {
+            let limit = render_duration(deadline);
+            let why = format!("the new pods of {name} are not ready after {limit} (see `kubectl describe pod`)");
+            if runs_unready { Readiness::FailedByVersion(why) } else { Readiness::Blocked(why) }
+        }
+        UpdateProgress::Updating { .. } | UpdateProgress::Stuck(_) => waiting(agent, update_of(workload)),
+    }
+}
+
+fn waiting(agent: &AgentContext<'_>, what: String) -> Readiness {
+    Readiness::Waiting { what, until: after(agent.now, POD_POLL) }
+}
+
+fn update_of(workload: &AppWorkload) -> String {
+    format!("the pods of {}", workload.name())
+}
+
+fn unread_config_map(agent: &AgentContext<'_>, own: &AppWorkload, check: &ReleaseCheck) -> Option<String> {
+    let (name, _) = check.release.config_maps.iter().find(|(_, config_map)| {
+        config_map.changed_at.is_some_and(|change| own.has_container_older_than(change, agent.now))
+    })?;
+    Some(format!("has pods from before the last change of ConfigMap {name}; run `{}`", own.rollout_command("restart")))
+}
+
+/// Whether a `sibling` has an image or a ConfigMap in which the candidate differs from stable.
+fn shares_change(agent: &AgentContext<'_>, sibling: &AppWorkload) -> bool {
+    let Some(candidate) = &agent.candidate else { return false };
+    let stable = &agent.stable.written;
+    let new_images = candidate.written.images_not_in(stable);
+    if images_of(&sibling.object).any(|image| new_images.contains(image)) {
+        return true;
+    }
+    let parts = SharedPart::all_of(&sibling.object);
+    let unchanged = stable.used_content(&agent.key.namespace);
+    candidate.written.used_content(&agent.key.namespace).iter().any(|item| {
+        parts.contains(&SharedPart::ConfigMap(item.name.clone()))
+            && unchanged.iter().all(|old| old.copy_key() != item.copy_key())
+    })
+}

@@ -1,0 +1,141 @@
+//! The conditions of an agent with `follow.inPlace`.
+
+use super::conditions::{Condition, rollout_active, stalled, synced};
+use super::delivery;
+use super::release_check::{self, MIGRATION_WARNING};
+use super::released::of_rejection;
+use super::report::RolloutReport;
+use crate::api::conditions::{ConditionType, Reason};
+use crate::api::workload::revert_paths;
+use crate::rollout::input::context::AgentContext;
+use crate::rollout::input::deployment::Deployment;
+use crate::rollout::rules::release_check::readiness::{self, Readiness};
+use crate::rollout::rules::transition::Transition;
+use crate::rollout::state::candidates::RejectedCandidate;
+use crate::rollout::state::delivery::ChangeState;
+use crate::rollout::state::recorded::RolloutState;
+use crate::rollout::writes::leave;
+
+const SCOPE: &str = "users get each release first; Serin then tests it, and only prepares a revert";
+
+/// The replicas of the agent's workload, or of stable during a switch from canaries.
+pub(super) fn counts(agent: &AgentContext<'_>) -> Option<Deployment> {
+    let own = || agent.world.other_tool.as_ref()?.deployment.as_ref().map(Deployment::read);
+    agent.stable_deployment.clone().or_else(own)
+}
+
+/// After `helm rollback`, the app is good again, and git is not.
+pub(super) fn unreverted_commit(agent: &AgentContext<'_>, state: &RolloutState) -> Option<String> {
+    let record = state.followed.as_ref().filter(|record| record.is_in_place && agent.candidate.is_none())?;
+    let last = record.change_log().into_iter().next()?;
+    let ChangeState::RolledBack { version } = &last.state else { return None };
+    state.rejection(version)?;
+    Some(format!("the rejected commit {} is not reverted, so your next deployment brings it back", last.commit.short()))
+}
+
+pub(super) fn conditions(
+    agent: &AgentContext<'_>,
+    next: &Transition,
+    report: &RolloutReport,
+    released: Option<Condition>,
+) -> Vec<Condition> {
+    let state = &next.state;
+    let mut conditions = vec![rollout_active(agent.world, next, report)];
+    conditions.extend(synced(agent.world).or_else(|| not_proven(agent)));
+    conditions.push(match problem(agent, state) {
+        Some((reason, why)) => Condition::is_false(ConditionType::Guarded, reason, why),
+        None => Condition::is_true(ConditionType::Guarded, Reason::InPlace, scope(agent, state)),
+    });
+    conditions.extend(released);
+    conditions.push(ready(agent, state));
+    let (reason, message) = verdict(agent, next);
+    let is_open = reason == Reason::Progressing && state.active.is_none();
+    let reconciling = is_open.then(|| Condition::is_true(ConditionType::Reconciling, reason, message));
+    conditions.extend(stalled(&conditions).or(reconciling));
+    conditions
+}
+
+/// The reason and the message of the condition `Released`.
+pub(super) fn verdict(agent: &AgentContext<'_>, next: &Transition) -> (Reason, String) {
+    let state = &next.state;
+    let pending = |message: &str| (Reason::Progressing, message.to_owned());
+    if agent.is_settling() {
+        return pending("the workload or its ConfigMaps have just changed");
+    }
+    if let Some(verdict) = delivery::partial(agent, state).or_else(|| release_check::verdict(agent, state)) {
+        return verdict;
+    }
+    if let Some(rejected) = rejection(agent, state) {
+        return of_rejection(agent, next, rejected);
+    }
+    let check = state.release_check().filter(|check| check.test.version == agent.stable.digest);
+    if agent.candidate.is_some() || state.active.is_some() || check.is_none() {
+        return pending("the running release has no verdict yet");
+    }
+    if let Some(message) = release_check::pending(agent, state) {
+        return pending(&message);
+    }
+    match missing_pods(agent, state) {
+        Some((Reason::PodsFailing, why)) => (Reason::Rejected, why),
+        Some((_, why)) => pending(&why),
+        None => (Reason::Stable, format!("users get {}", agent.stable.title())),
+    }
+}
+
+fn rejection<'a>(agent: &AgentContext<'_>, state: &'a RolloutState) -> Option<&'a RejectedCandidate> {
+    state.rejection(&agent.candidate.as_ref()?.digest)
+}
+
+fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<(Reason, String)> {
+    if let Some(why) = leave::why_canaries_stay(agent.world) {
+        return Some((Reason::NotTested, why));
+    }
+    if rejection(agent, state).is_none() {
+        return release_check::problem(agent, state).or_else(|| delivery::failure(agent, state));
+    }
+    let message = "the rejected release stays live until you deploy a revert or a fix";
+    let warning =
+        if release_check::has_new_image(agent, state) { format!("; {MIGRATION_WARNING}") } else { String::new() };
+    Some((Reason::ReleaseFailed, format!("{message}{warning}")))
+}
+
+fn scope(agent: &AgentContext<'_>, state: &RolloutState) -> String {
+    let mut sentences = vec![SCOPE.to_owned()];
+    sentences.extend(release_check::warnings(agent, state));
+    if revert_paths(&agent.world.agent).is_empty() {
+        sentences.push("without `follow.revertPaths`, Serin cannot prepare a revert".to_owned());
+    }
+    sentences.join("; warning: ")
+}
+
+fn not_proven(agent: &AgentContext<'_>) -> Option<Condition> {
+    let deployed = agent.candidate.as_ref()?.title();
+    let message = format!("the workload has {deployed}, which has not passed; stable is {}", agent.stable.title());
+    Some(Condition::is_false(ConditionType::Synced, Reason::NotPromoted, message))
+}
+
+fn ready(agent: &AgentContext<'_>, state: &RolloutState) -> Condition {
+    if let Some((reason, why)) = missing_pods(agent, state) {
+        return Condition::is_false(ConditionType::Ready, reason, why);
+    }
+    let is_scaled_down = counts(agent).is_some_and(|counts| counts.desired == 0);
+    let message = if is_scaled_down { "scaled to 0 pods" } else { "at least one pod is ready" };
+    Condition::is_true(ConditionType::Ready, Reason::InPlace, message)
+}
+
+/// With `Recreate`, each release has no pod for a while. That needs no person.
+fn missing_pods(agent: &AgentContext<'_>, state: &RolloutState) -> Option<(Reason, String)> {
+    if counts(agent).is_some_and(|counts| counts.ready > 0 || counts.desired == 0) {
+        return None;
+    }
+    // During a release, the other conditions have the cause.
+    let passed = state.release_check().filter(|check| check.test.result.is_final() && !agent.is_settling());
+    Some(match passed.map(|check| readiness::of_own(agent, check)) {
+        Some(Readiness::Blocked(why) | Readiness::Failed(why) | Readiness::FailedByVersion(why)) => {
+            (Reason::PodsFailing, why)
+        }
+        Some(Readiness::Ready | Readiness::Waiting { .. }) | None => {
+            (Reason::RuntimeNotReady, "no pod is ready".to_owned())
+        }
+    })
+}

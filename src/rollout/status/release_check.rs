@@ -1,0 +1,152 @@
+//! What the status says about the app's other workloads, and about the test of the running app.
+
+use jiff::SignedDuration;
+
+use crate::api::conditions::Reason;
+use crate::api::duration::elapsed;
+use crate::ids::CommitSha;
+use crate::rollout::input::context::AgentContext;
+use crate::rollout::input::measurement::{GIVES_NO_ANSWER, NEITHER_ANSWERS};
+use crate::rollout::rules::release_check::is_at_rest;
+use crate::rollout::rules::release_check::readiness::{self, Readiness};
+use crate::rollout::state::active::{ActiveRollout, Phase};
+use crate::rollout::state::first_test::FirstTestResult;
+use crate::rollout::state::recorded::RolloutState;
+use crate::rollout::state::release_check::ReleaseCheck;
+use crate::text::{counted, some_of};
+
+/// How long a release may give no answer. A short outage of a vendor needs nobody.
+const OUTAGE_TIME: SignedDuration = SignedDuration::from_secs(90);
+
+pub(crate) const MIGRATION_WARNING: &str =
+    "the release has a new image, which may have migrated data, so check that the previous one can still read it";
+
+const MAY_BE_OUTAGE: &str = "an outage of the model's vendor looks the same, so Serin keeps testing";
+
+/// Why the release needs a person. The reason is `ReleaseFailed` or `NotTested`.
+pub(super) fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<(Reason, String)> {
+    let check = state.release_check()?;
+    if let Some(rollout) = &state.active {
+        return of_rollout(agent, state, rollout, check);
+    }
+    if agent.candidate.is_some() || check.test.result.is_final() {
+        return None;
+    }
+    match (readiness::of_app(agent, check), &check.test.result) {
+        (Readiness::Blocked(why), _) => Some((Reason::NotTested, why)),
+        (_, FirstTestResult::Failed(why)) => Some((Reason::ReleaseFailed, failure(check, why))),
+        (_, FirstTestResult::NotRun(why)) if elapsed(check.since, check.test.at) >= agent.progress_deadline() => {
+            Some((Reason::NotTested, cannot_test(why)))
+        }
+        _ => None,
+    }
+}
+
+/// The same as a verdict for the condition `Released`.
+pub(super) fn verdict(agent: &AgentContext<'_>, state: &RolloutState) -> Option<(Reason, String)> {
+    let (reason, message) = problem(agent, state)?;
+    Some((if reason == Reason::ReleaseFailed { Reason::Rejected } else { Reason::Refused }, message))
+}
+
+/// What an open check waits for.
+pub(super) fn pending(agent: &AgentContext<'_>, state: &RolloutState) -> Option<String> {
+    let check = state.release_check().filter(|check| !check.test.result.is_final())?;
+    if !is_at_rest(agent, state) || problem(agent, state).is_some() {
+        return None;
+    }
+    Some(match (readiness::of_app(agent, check), &check.test.result) {
+        (Readiness::Waiting { what, .. }, _) => format!("waiting for {what}"),
+        (_, FirstTestResult::NotRun(why)) => cannot_test(why),
+        _ => "testing the running release".to_owned(),
+    })
+}
+
+pub(super) fn warnings(agent: &AgentContext<'_>, state: &RolloutState) -> Vec<String> {
+    let mut warnings = Vec::new();
+    if let Some(FirstTestResult::Tolerated(why)) = state.release_check().map(|check| &check.test.result) {
+        warnings.push(format!("the running release has not passed all tests ({why})"));
+    } else if let Some(known) = state.release_check().and_then(|check| check.evidence.known_failures.as_ref())
+        && agent.is_in_place()
+        && !known.is_empty()
+    {
+        warnings.push(format!("the verdicts ignore {} that stable has not passed", counted(known.len(), "case")));
+    }
+    if agent.world.app.as_ref().is_some_and(|app| app.lacks_stateful_sets) {
+        warnings.push("StatefulSets are not checked; set Serin's Helm value `rbac.statefulSets: true`".to_owned());
+    }
+    warnings
+}
+
+pub(super) fn has_new_image(agent: &AgentContext<'_>, state: &RolloutState) -> bool {
+    agent.candidate.iter().any(|candidate| state.has_new_image(&agent.stable.written, &candidate.written))
+}
+
+/// The verdict on a commit that a failed check suspects.
+pub(super) fn of_suspect(check: &ReleaseCheck) -> String {
+    match &check.test.result {
+        FirstTestResult::Failed(why) => failure(check, why),
+        _ => "the app failed its tests after this commit, and has changed since".to_owned(),
+    }
+}
+
+fn cannot_test(why: &str) -> String {
+    format!("cannot test the running release, retrying: {why}")
+}
+
+fn of_rollout(
+    agent: &AgentContext<'_>,
+    state: &RolloutState,
+    rollout: &ActiveRollout,
+    check: &ReleaseCheck,
+) -> Option<(Reason, String)> {
+    let Phase::Stepping(progress) = &rollout.phase else { return None };
+    if let Readiness::Blocked(why) = readiness::of_own(agent, check) {
+        return Some((Reason::NotTested, why));
+    }
+    let problem = progress.problem.as_ref().filter(|problem| elapsed(problem.since, agent.now) >= OUTAGE_TIME)?;
+    let changed = check.changed_siblings();
+    let finding = if problem.message.contains(GIVES_NO_ANSWER) {
+        format!("users get {}, which does not answer its tests", rollout.candidate.name())
+    } else if problem.message.contains(NEITHER_ANSWERS) && !changed.is_empty() {
+        format!("{NEITHER_ANSWERS}, and the release has also changed {}", some_of(changed))
+    } else {
+        return None;
+    };
+    let mut sentences = vec![finding, MAY_BE_OUTAGE.to_owned()];
+    if let Some(record) = state.followed.as_ref().filter(|record| !record.is_reverted()) {
+        sentences.extend(revert_advice(&record.unpromoted_commits()));
+    }
+    if has_new_image(agent, state) {
+        sentences.push(MIGRATION_WARNING.to_owned());
+    }
+    Some((Reason::ReleaseFailed, sentences.join("; ")))
+}
+
+fn failure(check: &ReleaseCheck, why: &str) -> String {
+    let mut sentences = vec![format!("the running release fails: {why}")];
+    let changed = some_of(check.changed_siblings().into_iter().filter(|name| !why.contains(name)));
+    if check.evidence.follows_rollback {
+        sentences
+            .push("the last good version is back, so look for a migration or a cause outside the release".to_owned());
+    } else if !changed.is_empty() {
+        sentences.push(format!("it has changed {changed}"));
+    }
+    if why.contains(GIVES_NO_ANSWER) {
+        sentences.push(MAY_BE_OUTAGE.to_owned());
+    }
+    if let Some(advice) = revert_advice(&Vec::from_iter(&check.evidence.suspects)) {
+        sentences.push(advice);
+        sentences.extend(check.has_new_sibling_image().then(|| MIGRATION_WARNING.to_owned()));
+    }
+    sentences.join("; ")
+}
+
+/// Git requires `-m 1` for a merge commit, and accepts it for any other.
+fn revert_advice(suspects: &[&CommitSha]) -> Option<String> {
+    let commits = some_of(suspects.iter().map(|commit| commit.short()));
+    match suspects {
+        [] => None,
+        [_] => Some(format!("if commit {commits} is the cause, run `git revert {commits} -m 1`, and deploy that")),
+        _ => Some(format!("if one of the commits {commits} is the cause, revert it, and deploy that")),
+    }
+}
