@@ -4,6 +4,7 @@
 #![expect(clippy::print_stdout, reason = "the tests print what they have measured, and the state after a failure")]
 
 mod follow;
+mod in_place;
 mod incidents;
 pub(crate) mod support;
 
