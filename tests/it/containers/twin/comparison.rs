@@ -97,6 +97,10 @@ impl Twins {
         let run = async {
             operation.await;
             self.until_state(expected).await;
+            // kube-proxy routes to a pod a moment after it is ready. These requests still count.
+            let ready_at = outside.now().await;
+            let is_routed = || async { guarded.after(ready_at, 1).await.iter().any(|sent| sent.response.is_ok()) };
+            self.site.until("the Service accepts a connection", is_routed).await;
             assert_none_failed(&guarded.after(outside.now().await, FINAL_REQUESTS).await);
         };
         // The counts are also printed if the state is never reached.
