@@ -110,6 +110,15 @@ impl AppTest {
         commit
     }
 
+    /// Deploys and names a commit that changes no pod.
+    pub(super) fn deploy_other_file(&mut self) -> CommitSha {
+        self.test.write("app/secret.yaml", "key: new\n");
+        self.test.fetch();
+        let commit = self.tip();
+        self.patch(&json!({"metadata": {"annotations": {REVISION_ANNOTATION: commit}}}), 20);
+        commit
+    }
+
     pub(super) fn tip(&self) -> CommitSha {
         self.test.repository.tip(&self.test.branch).unwrap()
     }

@@ -94,12 +94,28 @@ fn a_worker_that_fails_both_versions_is_named_with_its_commit() {
 fn a_deployed_commit_that_changes_no_pod_is_tested_and_cleared_if_the_app_recovers() {
     let mut app = AppTest::followed();
     *app.vendor.lock() = "vague";
-    app.test.write("app/secret.yaml", "key: new\n");
-    app.test.fetch();
-    let commit = app.tip();
-    app.patch(&json!({"metadata": {"annotations": {REVISION_ANNOTATION: commit}}}), 20);
+    let commit = app.deploy_other_file();
     app.test.assert_result(&commit, "Failed(\"the running release fails");
     *app.vendor.lock() = "";
     app.test.run_for(60);
     app.test.assert_result(&commit, "Live(");
+}
+
+/// Together, these states have each field of a release check.
+pub(super) fn with_each_record() -> [AgentTest; 3] {
+    let mut failing = AppTest::in_place("Deployment");
+    failing.release("brief", "kind", 10);
+    failing.restart(30);
+    failing.test.add_pod_fault("worker", json!({"waits": "CreateContainerConfigError"}));
+    failing.release("1.0 # worker", "1.1 # worker", 150);
+    failing.release("1.1 # worker", "1.2 # worker", 10);
+
+    let mut rejected = AppTest::in_place("StatefulSet");
+    rejected.release("1.0", "rude", 30);
+
+    let mut outdated = AppTest::followed();
+    outdated.deploy_other_file();
+    outdated.release("1.0 # by", "2.0 # by", 60);
+    outdated.release("1.0 # worker", "2.0 # worker", 5);
+    [failing.test, rejected.test, outdated.test]
 }
