@@ -45,19 +45,23 @@ pub(super) fn run(
     SwitchedAgent::run(&selection, (given, environment), async |agent| {
         let mut seen = read(&agent).await?;
         let wait = ReleaseWait::new(awaited_release(&agent, &seen, args, commit.as_ref())?);
-        let mut poller = VerdictPoller { agent: &agent, wait, commit: commit.as_ref(), change: None };
+        let mut poller =
+            VerdictPoller { agent: &agent, wait, commit: commit.as_ref(), change: None, trusts_at: started };
+        if commit.is_none() && seen.agent.as_deref().is_some_and(checks_release) {
+            poller.trusts_at += REPORTING_TIME;
+        }
         let mut shown = String::new();
         let mut is_failing = false;
         let mut applied_at = started;
         loop {
             let mut result = poller.result(&mut seen).await?;
-            if let Some(live) = seen.agent.as_deref().filter(|live| checks_release(live))
-                && matches!(result, ChangeResult::Live(_) | ChangeResult::Failed(_))
-            {
-                let reporting_time = args.timeout.map_or(REPORTING_TIME, |timeout| timeout.min(REPORTING_TIME));
-                if let Some(sibling) = unobserved_sibling(&agent, live).await {
+            let is_timed_out = args.timeout.is_some_and(|timeout| started.elapsed() >= timeout);
+            if matches!(result, ChangeResult::Live(_) | ChangeResult::Failed(_)) {
+                if let Some(live) = seen.agent.as_deref()
+                    && let Some(sibling) = unobserved_sibling(&agent, live).await
+                {
                     result = ChangeResult::Pending(format!("waiting for Serin to observe the change of {sibling}"));
-                } else if commit.is_none() && started.elapsed() < reporting_time {
+                } else if Instant::now() < poller.trusts_at && !is_timed_out {
                     result = ChangeResult::Pending("waiting for Serin to observe this release".to_owned());
                 }
             }
@@ -70,7 +74,6 @@ pub(super) fn run(
             if !may_be_outdated {
                 applied_at = Instant::now();
             }
-            let is_timed_out = args.timeout.is_some_and(|timeout| started.elapsed() >= timeout);
             let (status, text) = match result {
                 ChangeResult::Pending(text) => (is_timed_out.then_some(ExitStatus::TimedOut), text),
                 ChangeResult::Live(text) | ChangeResult::WasLive(text) => (Some(ExitStatus::Ok), text),
@@ -117,6 +120,8 @@ struct VerdictPoller<'a> {
     commit: Option<&'a NamedCommit>,
     /// See [`NamedCommit::last_change`]. Only the agent has the `revertPaths`.
     change: Option<String>,
+    /// Until then, a verdict can be from before a change that does not show in the release.
+    trusts_at: Instant,
 }
 
 impl VerdictPoller<'_> {
@@ -139,12 +144,23 @@ impl VerdictPoller<'_> {
             if !is_applied {
                 return Ok(ChangeResult::Pending("waiting for Serin to fetch the retry".to_owned()));
             }
+            self.trusts_at = Instant::now() + REPORTING_TIME;
         } else if has_passed && is_newest && *change != commit.hash {
             if commit.is_ahead_of_tool(self.agent, &seen.workload).await {
                 return Ok(ChangeResult::Pending(format!("waiting for your tool to deploy commit {:.7}", commit.hash)));
             }
         } else if !self.wait.is_commit_unknown(live) || !commit.is_named_by_tool(self.agent, &seen.workload).await {
             return Ok(result);
+        } else if checks_release(live) {
+            // A commit that changes no pod gets its check only once Serin has fetched it.
+            if commit.has_history() {
+                return Ok(result);
+            }
+            print_note(&format!(
+                "note: Serin does not list commit {:.7} yet; if it changes no pod, the verdict may be from before it",
+                commit.hash
+            ));
+            self.trusts_at = Instant::now() + REPORTING_TIME;
         }
         // The tool has the commit, so a release that is read now has it too.
         if let Ok(now) = read(self.agent).await

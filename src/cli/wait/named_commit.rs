@@ -37,6 +37,11 @@ impl NamedCommit {
         }
     }
 
+    /// Whether [`Self::last_change`] is certain.
+    pub(super) fn has_history(&self) -> bool {
+        self.clone.as_ref().is_some_and(|clone| !clone.is_shallow())
+    }
+
     /// The last commit up to this one that changes the `revertPaths` of an `agent`.
     pub(super) fn last_change(&self, agent: &Object) -> Result<String, Failure> {
         if revert_paths(agent).is_empty() {
