@@ -30,7 +30,11 @@ pub(super) fn unreverted_commit(agent: &AgentContext<'_>, state: &RolloutState) 
     let last = record.change_log().into_iter().next()?;
     let ChangeState::RolledBack { version } = &last.state else { return None };
     state.rejection(version)?;
-    Some(format!("the rejected commit {} is not reverted, so your next deployment brings it back", last.commit.short()))
+    let commit = last.commit.short();
+    Some(format!(
+        "the rejected commit {commit} is not reverted, so your next deployment brings it back; \
+         run `git revert {commit} -m 1`"
+    ))
 }
 
 pub(super) fn conditions(
