@@ -78,7 +78,10 @@ async fn a_pipeline_waits_for_its_commits_and_people_abort_retry_and_promote() {
     serin(&diff, 0, "the followed Deployment has image bot:2.0.0");
     let status = ["status", AGENT, "-n", &site.namespace, &kubeconfig];
     serin(&status, 0, &format!("image bot:2.0.0 (was 1.0.0) from {} \"a release\"", &aborted[..10]));
-    serin(&["wait", "--timeout=1s"], 6, "if Serin is down or cannot push");
+    until("the status branch rests during a wait", || async {
+        serin(&["wait", "--timeout=1s"], 6, "no result yet").contains("if Serin is down or cannot push")
+    })
+    .await;
     steer("abort", 0, "all traffic returns");
     wait(&aborted, 1, "stopped with `serin abort`");
     assert_eq!(site.server_file(VALUES), "tag: 1.0.0\nhost: store\n");
