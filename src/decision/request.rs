@@ -79,6 +79,10 @@ impl RequestKey {
         (self.outcome == Outcome::Promoted.as_str()).then(|| RolloutId::new(&self.id))
     }
 
+    pub(crate) fn is_of(&self, rollout: &RolloutId) -> bool {
+        self.id == rollout.as_str()
+    }
+
     pub(crate) fn is_rollback(&self) -> bool {
         self.outcome == Outcome::RolledBack(RollbackReason::Unknown).as_str()
     }

@@ -232,6 +232,7 @@ impl<'a> RequestPass<'a> {
             Some(id) => {
                 report.state.active.is_some_and(|it| it.id == id && matches!(it.phase, Phase::AwaitingPromotion { .. }))
             }
+            None if report.state.unreverted_rejection().is_some_and(|rejected| key.is_of(&rejected.rollout)) => true,
             None => {
                 self.source.outbox.request_of(&key.agent).as_ref() == Some(key)
                     && !self.source.outbox.is_blocked(&key.agent)

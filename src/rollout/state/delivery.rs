@@ -7,6 +7,7 @@ use std::fmt;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use super::candidates::RejectedCandidate;
 use super::followed::DeployRecord;
 use super::format::is_default;
 use super::recorded::RolloutState;
@@ -162,6 +163,15 @@ impl RolloutState {
     pub(crate) fn is_stable_deployed(&self, namespace: &str) -> bool {
         let deployed = self.followed.as_ref().and_then(|record| record.digest());
         self.last_proven().is_some_and(|stable| deployed == Some(&stable.digest(namespace)))
+    }
+
+    /// In place, the rejection of a version that the workload has lost, but that git still has, as
+    /// after `helm rollback`.
+    pub(crate) fn unreverted_rejection(&self) -> Option<&RejectedCandidate> {
+        let record = self.followed.as_ref().filter(|record| record.is_in_place)?;
+        let last = record.change_log().into_iter().next()?;
+        let ChangeState::RolledBack { version } = &last.state else { return None };
+        self.rejection(version)
     }
 
     pub(crate) fn delivery(&self) -> Option<&DeliveryRecord> {

@@ -2,7 +2,7 @@
 
 use super::conditions::{Condition, rollout_active, stalled, synced};
 use super::delivery;
-use super::release_check::{self, MIGRATION_WARNING};
+use super::release_check::{self, MIGRATION_WARNING, revert_command};
 use super::released::of_rejection;
 use super::report::RolloutReport;
 use crate::api::conditions::{ConditionType, Reason};
@@ -12,9 +12,10 @@ use crate::rollout::input::deployment::Deployment;
 use crate::rollout::rules::release_check::readiness::{self, Readiness};
 use crate::rollout::rules::transition::Transition;
 use crate::rollout::state::candidates::RejectedCandidate;
-use crate::rollout::state::delivery::ChangeState;
+use crate::rollout::state::delivery::{ChangeState, TrackedChange};
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::writes::leave;
+use crate::text::some_of;
 
 const SCOPE: &str = "users get each release first; Serin then tests it, and only prepares a revert";
 
@@ -25,16 +26,23 @@ pub(super) fn counts(agent: &AgentContext<'_>) -> Option<Deployment> {
 }
 
 /// After `helm rollback`, the app is good again, and git is not.
-pub(super) fn unreverted_commit(agent: &AgentContext<'_>, state: &RolloutState) -> Option<String> {
-    let record = state.followed.as_ref().filter(|record| record.is_in_place && agent.candidate.is_none())?;
-    let last = record.change_log().into_iter().next()?;
-    let ChangeState::RolledBack { version } = &last.state else { return None };
-    state.rejection(version)?;
-    let commit = last.commit.short();
-    Some(format!(
-        "the rejected commit {commit} is not reverted, so your next deployment brings it back; \
-         run `git revert {commit} -m 1`"
-    ))
+pub(super) fn unreverted_commits(agent: &AgentContext<'_>, state: &RolloutState) -> Option<String> {
+    const CONSEQUENCE: &str = "not reverted, so your next deployment brings the failure back";
+    if agent.candidate.is_some() || state.unreverted_rejection().is_none() {
+        return None;
+    }
+    let log = state.followed.as_ref()?.change_log();
+    let has_failed =
+        |change: &&TrackedChange| matches!(change.state, ChangeState::RolledBack { .. } | ChangeState::Replaced);
+    let commits = Vec::from_iter(log.iter().take_while(has_failed).map(|change| &change.commit));
+    let names = some_of(commits.iter().map(|commit| commit.short()));
+    Some(match commits[..] {
+        [commit] => format!(
+            "the rejected commit {names} is {CONSEQUENCE}; merge its revert, or run `{}`",
+            revert_command(commit)
+        ),
+        _ => format!("the rejected commits {names} are {CONSEQUENCE}; merge or commit their revert"),
+    })
 }
 
 pub(super) fn conditions(

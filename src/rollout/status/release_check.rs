@@ -142,11 +142,17 @@ fn failure(check: &ReleaseCheck, why: &str) -> String {
 }
 
 /// Git requires `-m 1` for a merge commit, and accepts it for any other.
+pub(super) fn revert_command(commit: &CommitSha) -> String {
+    format!("git revert {} -m 1", commit.short())
+}
+
 fn revert_advice(suspects: &[&CommitSha]) -> Option<String> {
     let commits = some_of(suspects.iter().map(|commit| commit.short()));
     match suspects {
         [] => None,
-        [_] => Some(format!("if commit {commits} is the cause, run `git revert {commits} -m 1`, and deploy that")),
+        [commit] => {
+            Some(format!("if commit {commits} is the cause, run `{}`, and deploy that", revert_command(commit)))
+        }
         _ => Some(format!("if one of the commits {commits} is the cause, revert it, and deploy that")),
     }
 }

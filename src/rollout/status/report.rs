@@ -253,7 +253,7 @@ fn message(agent: &AgentContext<'_>, next: &Transition, waiting: Option<&str>) -
         guarded::releases_behind(&next.state),
         delivery::note(agent, next),
         revert::outdated_tests(&next.state),
-        in_place::unreverted_commit(agent, &next.state),
+        in_place::unreverted_commits(agent, &next.state),
         traffic::caveat(agent, &next.state).map(str::to_owned),
         images::pending_pull(agent, &next.state).filter(|_| !agent.is_in_place()),
         first_version::pending_test(agent, &next.state),

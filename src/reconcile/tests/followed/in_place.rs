@@ -211,7 +211,7 @@ fn fields_that_need_two_versions_are_refused() {
 }
 
 #[test]
-fn the_verdict_names_the_pull_request_and_a_rollback_outside_git_gets_a_warning() {
+fn the_verdict_names_the_pull_request_which_stays_open_after_a_rollback_outside_git() {
     let mut app = AppTest::in_place("Deployment");
     let good = app.test.live(Kind::DEPLOYMENT, "agent").unwrap().spec().clone();
     let bad = app.release("1.0 # by", "rude # by", 0);
@@ -223,8 +223,12 @@ fn the_verdict_names_the_pull_request_and_a_rollback_outside_git_gets_a_warning(
     assert!(body.contains("users get it until") && !body.contains("doubt"), "{body}");
     app.patch(&json!({"spec": good}), 30);
     app.assert(Healthy, "True", &format!("the rejected commit {} is not reverted", bad.short()));
+    app.test.restart();
+    app.test.run_for(120);
+    assert_eq!(format!("{:?}", app.host.requests()[0].request.state), "Open");
     app.release("rude", "1.0", 30);
     assert!(!app.test.message().contains("not reverted"), "{}", app.test.message());
+    assert_eq!(format!("{:?}", app.host.requests()[0].request.state), "Closed");
 }
 
 #[test]
