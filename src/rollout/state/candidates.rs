@@ -6,11 +6,12 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::failure::Explanation;
+use super::format::is_default;
 use crate::api::version::title::is_vague;
 use crate::api::waiver::WaivedTests;
 use crate::decision::{MetricSummary, RollbackReason};
 use crate::ids::{AgentKey, CommitSha, Digest, RolloutId};
-use crate::text::{one_line, shorten, without_controls};
+use crate::text::{counted, one_line, shorten, without_controls};
 
 /// Git's convention for the length of a subject.
 const MAX_SUBJECT: usize = 72;
@@ -41,22 +42,29 @@ pub(crate) struct CandidateVersion {
     pub(crate) commit: Option<ReleaseCommit>,
 }
 
-/// The commit behind a version.
+/// The newest commit behind a version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ReleaseCommit {
     pub(crate) hash: CommitSha,
     pub(crate) subject: String,
+    /// How many earlier commits the release also has. Any of them can be the cause of a failure.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) earlier: usize,
 }
 
 impl ReleaseCommit {
     pub(crate) fn new(hash: CommitSha, subject: &str) -> Self {
-        Self { hash, subject: shorten(&without_controls(&one_line(subject)), MAX_SUBJECT) }
+        Self { hash, subject: shorten(&without_controls(&one_line(subject)), MAX_SUBJECT), earlier: 0 }
     }
 }
 
 impl fmt::Display for ReleaseCommit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} \"{}\"", self.hash.short(), self.subject)
+        write!(f, "{} \"{}\"", self.hash.short(), self.subject)?;
+        if self.earlier > 0 {
+            write!(f, " and {}", counted(self.earlier, "earlier commit"))?;
+        }
+        Ok(())
     }
 }
 

@@ -242,3 +242,19 @@ fn an_agent_keeps_following_when_follow_loses_its_last_field() {
     assert_eq!((live.generation(), live.spec()["workloadRef"]["follow"].is_object()), (generation + 1, true));
     assert_eq!(app.test.versions(), ["1 bot:1.0 brief", "none"]);
 }
+
+#[test]
+fn a_release_of_several_commits_is_not_attributed_to_the_last_one() {
+    let mut app = AppTest::in_place("Deployment");
+    let good = app.test.live(Kind::DEPLOYMENT, "agent").unwrap().spec().clone();
+    let bad = app.release("1.0 # by", "rude # by", 4);
+    let innocent = app.release("brief", "kind", 0);
+    app.restart(40);
+    app.test.assert_result(&innocent, "\" and 1 earlier commit (analysis failed)");
+
+    let restore_prompt = |live: &mut Object| live.set(&["data", "PROMPT"], "brief");
+    app.test.cluster.edit("helm", &key(Kind::CONFIG_MAP, "prompt"), restore_prompt).unwrap();
+    app.patch(&json!({"spec": good}), 0);
+    app.restart(40);
+    app.assert(Healthy, "True", &format!("commits {}, {} are not reverted", innocent.short(), bad.short()));
+}
