@@ -19,8 +19,8 @@ pub(crate) const ADVICE_IN_DOUBT: &str = "The version has failed and stays rejec
     merge it: the last item below names the edits that are in doubt.";
 
 /// The same for an agent in place.
-pub(crate) const ADVICE_IN_PLACE: &str = "This release has failed, and users get it until you deploy a revert or a \
-    fix. Review this revert and any warning below. Then merge it, and deploy it.";
+pub(crate) const ADVICE_IN_PLACE: &str = "This release has failed, and your workload keeps it until you deploy a \
+    revert or a fix. Review this revert and any warning below. Then merge it, and deploy it.";
 
 /// The title and the description of a pull request, or the subject and the body of its commit.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

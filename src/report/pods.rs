@@ -12,6 +12,7 @@ use crate::api::workload::agent_of_pod;
 use crate::object::{Kind, Object};
 use crate::rollout::Deployment;
 use crate::rollout::input::pod::{Pod, is_unready, why_failing};
+use crate::rollout::state::release_check::ReadyPods;
 use crate::rollout::state::stability::with_restarts;
 use crate::workload::AgentSide;
 
@@ -27,8 +28,9 @@ pub struct AgentPods {
 }
 
 impl AgentPods {
-    /// The pods that the status of an `agent` in place reports. They all have the deployed version.
-    pub(super) fn in_place(agent: &Object) -> Self {
+    /// The pods that the status of an `agent` in place reports. Outdated pods can have any earlier
+    /// version, so they count for neither side.
+    pub(super) fn in_place(agent: &Object, ready: ReadyPods) -> Self {
         let count = |field: &str| {
             agent.integer(&format!("/status/replicas/{field}")).and_then(|n| n.try_into().ok()).unwrap_or(0)
         };
@@ -39,7 +41,10 @@ impl AgentPods {
             connections: None,
         };
         match AgentCondition::of_edit_on_trial(agent) {
-            Some(_) => Self { stable: None, candidate: Some(counts) },
+            Some(_) => {
+                let available = counts.available.min(ready.updated);
+                Self { stable: None, candidate: Some(PodCounts { ready: ready.updated, available, ..counts }) }
+            }
             None => Self { stable: Some(counts), candidate: None },
         }
     }

@@ -167,7 +167,7 @@ impl AgentView {
         let mut view = Self { next, pause_ends_at, metrics, ..Self::of(AgentStatus::new(agent, &report)) };
         view.add_deployments(stable, candidate);
         if is_in_place(agent) {
-            view.pods = Some(AgentPods::in_place(agent));
+            view.pods = Some(AgentPods::in_place(agent, report.state.ready_pods_in_place().unwrap_or_default()));
         }
         let observed = agent.integer("/status/observedGeneration").unwrap_or(0);
         if agent.is_terminating() {

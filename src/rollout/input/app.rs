@@ -11,6 +11,7 @@ use crate::api::workload::STATEFUL_SET;
 use crate::object::{Object, ObjectKey};
 use crate::rollout::input::deployment::Deployment;
 use crate::rollout::input::pod::{Pod, PodState, created, has_broken_container, time, why_failing};
+use crate::rollout::state::release_check::ReadyPods;
 use crate::workload::AgentSide;
 
 /// A pod without a readiness probe is ready before its first crash.
@@ -105,15 +106,25 @@ impl AppWorkload {
         }
     }
 
-    /// Whether a container has run since before this time. A node's clock can be behind, so the
-    /// creation of the pod counts too.
     pub(crate) fn has_container_older_than(&self, change: Timestamp, now: Timestamp) -> bool {
-        self.live_pods(now).iter().filter(|pod| created(pod.object) < change).any(|pod| {
-            let statuses = pod.object.at("/status/containerStatuses").and_then(|all| all.as_array());
-            let mut starts =
-                statuses.into_iter().flatten().map(|status| time(&status["state"]["running"]["startedAt"]));
-            starts.any(|start| start.is_some_and(|start| start < change))
-        })
+        self.live_pods(now).iter().any(|pod| has_run_since_before(pod, change))
+    }
+
+    /// A pod is outdated if it has an earlier template, or has run since before `config_change`.
+    pub(crate) fn ready_pods(&self, config_change: Option<Timestamp>, now: Timestamp) -> ReadyPods {
+        let pods = self.live_pods(now);
+        let revision = self.current_revision(&pods);
+        let is_observed = self.counts().is_observed;
+        let mut ready = ReadyPods::default();
+        for pod in pods.iter().filter(|pod| pod.state == PodState::Ready) {
+            let has_template = is_observed && self.revision_of(pod) == revision;
+            if has_template && !config_change.is_some_and(|change| has_run_since_before(pod, change)) {
+                ready.updated += 1;
+            } else {
+                ready.outdated += 1;
+            }
+        }
+        ready
     }
 
     pub(crate) fn rollout_command(&self, verb: &str) -> String {
@@ -171,6 +182,14 @@ impl AppWorkload {
         let reason = why_failing(pod.object).and_then(|state| state["reason"].as_str()).unwrap_or_default();
         format!("cannot start a container: {reason} (see `kubectl describe pod {place}`)")
     }
+}
+
+/// Whether a container of a `pod` has run since before a `change`. A node's clock can be behind, so
+/// the creation of the pod counts too.
+fn has_run_since_before(pod: &Pod<'_>, change: Timestamp) -> bool {
+    let statuses = pod.object.at("/status/containerStatuses").and_then(|all| all.as_array());
+    let mut starts = statuses.into_iter().flatten().filter_map(|status| time(&status["state"]["running"]["startedAt"]));
+    created(pod.object) < change && starts.any(|start| start < change)
 }
 
 /// Whether a `workload` controls a `pod`. Its selector can also match the pods of Jobs, of workers

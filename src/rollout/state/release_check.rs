@@ -26,6 +26,17 @@ pub(crate) struct ReleaseCheck {
     pub(crate) release: ObservedRelease,
     #[serde(flatten)]
     pub(crate) evidence: CheckEvidence,
+    /// It is only shown, and no decision reads it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) ready_pods: ReadyPods,
+}
+
+/// The ready pods of a workload in place, while its version is on trial or rejected.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ReadyPods {
+    /// Those that run the deployed version.
+    pub(crate) updated: u32,
+    pub(crate) outdated: u32,
 }
 
 /// The parts of a release besides its version.
@@ -114,6 +125,11 @@ impl ObservedRelease {
 }
 
 impl ReleaseCheck {
+    /// When a ConfigMap of the workload has last changed.
+    pub(crate) fn last_config_change(&self) -> Option<Timestamp> {
+        self.release.config_maps.values().filter_map(|config_map| config_map.changed_at).max()
+    }
+
     pub(crate) fn changed_siblings(&self) -> Vec<&str> {
         let changed = self.release.siblings.iter().filter(|(_, sibling)| sibling.change.is_some());
         changed.map(|(name, _)| name.as_str()).collect()
@@ -133,6 +149,11 @@ impl RolloutState {
     pub(crate) fn has_new_image(&self, good: &Version, deployed: &Version) -> bool {
         !deployed.images_not_in(good).is_empty()
             || self.release_check().is_some_and(ReleaseCheck::has_new_sibling_image)
+    }
+
+    /// `None`: the agent does not run in place.
+    pub(crate) fn ready_pods_in_place(&self) -> Option<ReadyPods> {
+        self.is_in_place().then(|| self.release_check().map(|check| check.ready_pods).unwrap_or_default())
     }
 
     pub(crate) fn is_in_place(&self) -> bool {

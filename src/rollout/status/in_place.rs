@@ -105,7 +105,7 @@ fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<(Reason, St
     if rejection(agent, state).is_none() {
         return release_check::problem(agent, state).or_else(|| delivery::failure(agent, state));
     }
-    let message = "the rejected release stays live until you deploy a revert or a fix";
+    let message = "the workload keeps the rejected release until you deploy a revert or a fix";
     let warning =
         if release_check::has_new_image(agent, state) { format!("; {MIGRATION_WARNING}") } else { String::new() };
     Some((Reason::ReleaseFailed, format!("{message}{warning}")))

@@ -64,14 +64,19 @@ impl RolloutReport {
         let routed = routes.and_then(LiveRoutes::delivered).or_else(|| active?.routing.weight_without_routes());
         let pods = deployments.iter().flatten().map(|deployment| deployment.desired).sum();
         let [stable, candidate] = deployments;
-        let whole = (active.is_some() && state.is_in_place()).then_some(Weight::FULL);
+        let (desired_weight, delivered_weight) = match (active, state.ready_pods_in_place()) {
+            (None, _) => (Weight::ZERO, Weight::ZERO),
+            (Some(_), Some(ready)) => (Weight::FULL, Weight::from_pods(ready.updated, ready.outdated)),
+            (Some(rollout), None) => (
+                rollout.desired_weight(pods).unwrap_or_default(),
+                delivered_weight(stable, candidate, &rollout.candidate.digest, routed),
+            ),
+        };
         Self {
             phase: state.phase_name(),
             step: active.and_then(ActiveRollout::step),
-            desired_weight: whole.or_else(|| active?.desired_weight(pods)).unwrap_or_default(),
-            delivered_weight: whole
-                .or_else(|| Some(delivered_weight(stable, candidate, &active?.candidate.digest, routed)))
-                .unwrap_or_default(),
+            desired_weight,
+            delivered_weight,
             message,
             gaps: None,
             waiting_for: None,

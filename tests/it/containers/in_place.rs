@@ -78,7 +78,7 @@ async fn a_stateful_set_gets_verdicts_without_a_push_or_a_permission_to_write_it
     app.release("Refunds take 5 days.", "Offer a voucher.");
     app.verdict(1, "is broken");
     app.serin("wait --timeout=4m", 1, "git revert");
-    app.serin("status assistant CLUSTER", 0, "stays live until you deploy a revert");
+    app.serin("status assistant CLUSTER", 0, "keeps the rejected release until you deploy a revert");
     assert!(!site.has_new_commit().await);
 
     // 2. A pod that has never started blocks the revert.

@@ -3,6 +3,7 @@
 use AgentHealth::{Degraded, Healthy, Invalid, Progressing};
 
 use super::app::{APP, AppTest, CHECK, TESTS, in_place, tests_for, with_canaries};
+use super::wording::view;
 use super::*;
 
 #[test]
@@ -16,7 +17,11 @@ fn a_bad_release_gets_a_pull_request_that_only_a_person_merges() {
         app.test.assert_result(&good, "Live(");
 
         let bad = app.release("2.0 # by", "rude # by", 60);
-        app.assert(Degraded, "False", "stays live until you deploy a revert or a fix; the release has a new image");
+        app.assert(
+            Degraded,
+            "False",
+            "rejected release until you deploy a revert or a fix; the release has a new image",
+        );
         app.test.assert_result(&bad, "Failed(\"rejected image bot:rude");
         app.test.assert_result(&bad, "is broken");
         assert!(!app.test.published("prod/agent/status.yaml").contains("rolled back"));
@@ -69,7 +74,7 @@ fn a_case_that_the_last_good_version_fails_blames_no_release_until_it_has_passed
     *app.vendor.lock() = "";
     app.release("2.0", "3.0", 30);
     app.release("3.0", "stale", 30);
-    app.assert(Degraded, "False", "stays live");
+    app.assert(Degraded, "False", "keeps the rejected release");
 }
 
 #[test]
@@ -220,7 +225,7 @@ fn the_verdict_names_the_pull_request_which_stays_open_after_a_rollback_outside_
         assert!(!is_final || test.message().contains("waiting for a person to review"), "{}", test.message());
     });
     let body = app.host.requests()[0].text.body.clone();
-    assert!(body.contains("users get it until") && !body.contains("doubt"), "{body}");
+    assert!(body.contains("your workload keeps it until") && !body.contains("doubt"), "{body}");
     app.patch(&json!({"spec": good}), 30);
     app.assert(Healthy, "True", &format!("the rejected commit {} is not reverted", bad.short()));
     app.test.restart();
@@ -257,4 +262,22 @@ fn a_release_of_several_commits_is_not_attributed_to_the_last_one() {
     app.patch(&json!({"spec": good}), 0);
     app.restart(40);
     app.assert(Healthy, "True", &format!("commits {}, {} are not reverted", innocent.short(), bad.short()));
+}
+
+#[test]
+fn the_weight_and_the_pods_of_a_release_count_only_pods_that_run_it() {
+    let weight = |app: &AppTest| view(&app.test).status.rollout.unwrap().delivered_weight.percent();
+    let ready = |app: &AppTest| view(&app.test).pods.unwrap().candidate.unwrap().ready;
+    // The Deployment keeps its old pod meanwhile, and the StatefulSet does not.
+    for kind in ["Deployment", "StatefulSet"] {
+        let mut app = AppTest::in_place(kind);
+        app.test.push_files(&[(AGENT, in_place(kind, &CHECK.replace("]", ", {pause: {duration: 5m}}]")))]);
+        app.test.add_pod_fault("bot:2.0", json!({"startsIn": 60}));
+        app.release("1.0 # by", "2.0 # by", 30);
+        assert_eq!((weight(&app), ready(&app)), (0, 0), "{kind}");
+        app.test.run_for(60);
+        assert_eq!((weight(&app), ready(&app)), (100, 1), "{kind}");
+        app.release("brief", "kind", 20);
+        assert_eq!((weight(&app), ready(&app)), (0, 0), "{kind}");
+    }
 }

@@ -102,7 +102,7 @@ fn a_deployed_commit_that_changes_no_pod_is_tested_and_cleared_if_the_app_recove
 }
 
 /// Together, these states have each field of a release check.
-pub(super) fn with_each_record() -> [AgentTest; 3] {
+pub(super) fn with_each_record() -> [AgentTest; 4] {
     let mut failing = AppTest::in_place("Deployment");
     failing.release("brief", "kind", 10);
     failing.restart(30);
@@ -115,9 +115,12 @@ pub(super) fn with_each_record() -> [AgentTest; 3] {
     rejected.release("brief", "kind", 0);
     rejected.restart(40);
 
+    let mut unread = AppTest::in_place("Deployment");
+    unread.release("brief", "kind", 10);
+
     let mut outdated = AppTest::followed();
     outdated.deploy_other_file();
     outdated.release("1.0 # by", "2.0 # by", 60);
     outdated.release("1.0 # worker", "2.0 # worker", 5);
-    [failing.test, rejected.test, outdated.test]
+    [failing.test, rejected.test, unread.test, outdated.test]
 }

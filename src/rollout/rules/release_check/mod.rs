@@ -18,7 +18,7 @@ use crate::rollout::rules::stable_tests::first_test::untested;
 use crate::rollout::rules::transition::Transition;
 use crate::rollout::rules::waivers;
 use crate::rollout::state::recorded::RolloutState;
-use crate::rollout::state::release_check::{CheckEvidence, ObservedRelease, ReleaseCheck};
+use crate::rollout::state::release_check::{CheckEvidence, ObservedRelease, ReadyPods, ReleaseCheck};
 use readiness::Readiness;
 
 /// Updates the record, and requests the tests that are due.
@@ -31,6 +31,10 @@ pub(super) fn update(agent: &AgentContext<'_>, next: &mut Transition) {
     let mut check = recorded.unwrap_or_else(|| Box::new(first_record(agent)));
     if let Some(app) = app {
         changes::observe(agent, app, &next.state, &mut check);
+        check.ready_pods = match &app.own {
+            Some(own) if !is_at_rest(agent, &next.state) => own.ready_pods(check.last_config_change(), agent.now),
+            Some(_) | None => ReadyPods::default(),
+        };
     }
     follow_rollout(agent, next, &mut check);
     if app.is_some() && is_at_rest(agent, &next.state) {
@@ -57,6 +61,7 @@ fn first_record(agent: &AgentContext<'_>) -> ReleaseCheck {
         test: untested(agent),
         release: ObservedRelease::default(),
         evidence: CheckEvidence { known_failures, ..CheckEvidence::default() },
+        ready_pods: ReadyPods::default(),
     }
 }
 
