@@ -4,7 +4,7 @@ use crate::api::Version;
 use crate::api::names::ACCEPT_ANNOTATION;
 use crate::api::version::content::VersionContent;
 use crate::api::waiver::Waiver;
-use crate::api::workload::{VersionSource, is_in_place};
+use crate::api::workload::{VersionSource, is_in_place, referenced_kind};
 use crate::cli::commit;
 use crate::cli::commit::{AgentInGit, CommitArgs, DuringFreeze, PlannedCommit, SteeringCommand, nothing_to_do};
 use crate::cli::common::clone::{CloneDepth, not_ready};
@@ -14,7 +14,7 @@ use crate::decision::content::ContentReturn;
 use crate::ids::{AgentKey, RolloutId};
 use crate::object::Object;
 use crate::report::RolloutOutcome;
-use crate::rollout::state::candidates::RejectedCandidate;
+use crate::rollout::state::candidates::{REJECTED, ROLLED_BACK, RejectedCandidate};
 use crate::settings::{Environment, GivenSettings};
 use crate::text::{inert, one_line};
 
@@ -112,7 +112,8 @@ fn plan_after_revert(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
     let key = &agent.key;
     let status = agent.status.as_ref().ok();
     let Some(rejected) = status.and_then(|status| status.last_rejection()) else {
-        let why = format!("{key} follows a Deployment, and has no rejected version to retry");
+        let kind = referenced_kind(&agent.manifest).kind;
+        let why = format!("{key} follows a {kind}, and has no rejected version to retry");
         return Err(
             nothing_to_do(&why).hint("run git revert on the commit of the rollback; that starts the version again")
         );
@@ -223,8 +224,9 @@ fn retry_in_place(agent: &AgentInGit, candidate: &str) -> Result<ManualEdit, Fai
 fn notes(agent: &AgentInGit, retried: &Object, content: Option<VersionContent>) -> Vec<String> {
     let last = agent.status.as_ref().ok().and_then(|status| status.last_outcome.as_ref());
     let reason = last.and_then(|last| Some((last, last.reason.as_ref()?)));
+    let verb = if is_in_place(&agent.manifest) { REJECTED } else { ROLLED_BACK };
     let note = reason.map(|(last, reason)| match is_other_version(agent, retried, content, &last.rollout) {
-        false => format!("its last rollout was rolled back: {reason}"),
+        false => format!("its last rollout was {verb}: {reason}"),
         true => format!(
             "the last rollback was of {} ({reason}); to retry that one, run git revert on the commit of its rollback",
             last.candidate

@@ -6,7 +6,7 @@ use super::old_messages::revert_state;
 use super::status::AgentCondition;
 use crate::api::conditions::{ConditionType, Reason};
 use crate::api::switches::is_suspended;
-use crate::api::workload::{checks_release, is_in_place, pod_source};
+use crate::api::workload::{checks_release, is_in_place, pod_source, referenced_kind};
 use crate::object::Object;
 use crate::rollout::input::deployed::ReleaseId;
 use crate::rollout::status::details::{CommitDetails, CommitProgress, StatusDetails};
@@ -46,18 +46,17 @@ impl ReleaseWait {
         let Some(agent) = agent else {
             return ChangeResult::Pending("waiting for Serin to create the agent".to_owned());
         };
+        let not_found = || format!("followed {} not found", referenced_kind(agent).kind);
         // The commit may be about to create the Deployment.
         if now.is_none() && self.is_commit_unknown(agent) {
-            return ChangeResult::Pending(
-                "followed Deployment not found; waiting for your tool to create it".to_owned(),
-            );
+            return ChangeResult::Pending(format!("{}; waiting for your tool to create it", not_found()));
         }
         if let Some(result) = without_source(agent).or_else(|| self.result_of_commit(agent)) {
             return result;
         }
         match now {
             Some(now) => self.verdict(now, agent),
-            None => ChangeResult::NotApplied("followed Deployment not found".to_owned()),
+            None => ChangeResult::NotApplied(not_found()),
         }
     }
 

@@ -60,11 +60,15 @@ impl WorkloadKind for FollowedDeployment {
 
 /// The key of the Deployment or StatefulSet that an agent follows. Both have the same name.
 pub(crate) fn followed_deployment(agent: &Object) -> Option<ObjectKey> {
-    let kind = if agent.spec()["workloadRef"]["kind"] == *STATEFUL_SET.kind { STATEFUL_SET } else { Kind::DEPLOYMENT };
     match VersionSource::of(agent) {
-        VersionSource::Cluster => Some(ObjectKey::new(kind, agent.namespace(), agent.name())),
+        VersionSource::Cluster => Some(ObjectKey::new(referenced_kind(agent), agent.namespace(), agent.name())),
         VersionSource::Git => None,
     }
+}
+
+/// The kind in the `workloadRef` of an agent.
+pub(crate) fn referenced_kind(agent: &Object) -> Kind {
+    if agent.spec()["workloadRef"]["kind"] == *STATEFUL_SET.kind { STATEFUL_SET } else { Kind::DEPLOYMENT }
 }
 
 /// The files and directories that a rollback may restore, from the root of the repository.

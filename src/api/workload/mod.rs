@@ -37,7 +37,7 @@ pub(crate) use deployment::{
 pub(crate) use floating_tags::{
     ImagePins, floating_tags, has_pulled, helper_tags, third_party_tags, unpinnable_images,
 };
-pub(crate) use followed::{STABLE_SUFFIX, followed_deployment, has_traffic_gate, revert_paths};
+pub(crate) use followed::{STABLE_SUFFIX, followed_deployment, has_traffic_gate, referenced_kind, revert_paths};
 pub(crate) use in_place::{STATEFUL_SET, TESTED_KINDS, checks_release, is_in_place};
 pub(crate) use pod_template::{
     CONTAINER_LISTS, ISTIO_VOLUMES, NO_NODE_FILES, account_of, below_baseline, containers, images_of, main_container,

@@ -11,7 +11,7 @@ use crate::cli::exit::{ExitStatus, Failure};
 use crate::ids::CommitSha;
 use crate::report::status::{AgentCondition, RolloutStatus};
 use crate::rollout::state::followed::DeployRecord;
-use crate::rollout::status::released::JUST_CHANGED;
+use crate::rollout::status::released::WORKLOAD_JUST_CHANGED;
 
 impl AgentInGit {
     /// Checks that the rollout in progress is for the newest version. For a followed Deployment,
@@ -70,7 +70,7 @@ impl AgentInGit {
             return Err(nothing_to_do(why).hint("run the command again after its next fetch"));
         }
         if self.status.as_ref().is_ok_and(|status| status.is_settling()) {
-            return Err(nothing_to_do(JUST_CHANGED).hint("run the command again in a few seconds"));
+            return Err(nothing_to_do(WORKLOAD_JUST_CHANGED).hint("run the command again in a few seconds"));
         }
         Ok(())
     }
@@ -103,6 +103,7 @@ mod tests {
     use super::*;
     use crate::cli::commit::tests::agent;
     use crate::ids::{Digest, RolloutId};
+    use crate::rollout::status::released::JUST_CHANGED;
 
     const FIRST: &str = "1111111111111111";
     const HOTFIX: &str = "2222222222222222";

@@ -4,7 +4,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use crate::api::analysis::provider_text::parse_url;
-use crate::api::workload::{STABLE_SUFFIX, Workload, followed_deployment, pod_source, service_hosts, service_name};
+use crate::api::workload::{
+    STABLE_SUFFIX, Workload, followed_deployment, pod_source, referenced_kind, service_hosts, service_name,
+};
 use crate::cli::common::connect::cluster_failure;
 use crate::cli::exit::{ExitStatus, Failure, not_found};
 use crate::cluster::ClusterReader as _;
@@ -46,7 +48,8 @@ impl AppPod {
             let port = service.and_then(|service| live_port(&service, workload, pod)).or(workload.target_port())?;
             Self::new(cluster, agent, pod, port)
         };
-        find().ok_or_else(|| not_found(format!("no ready pod of a Deployment \"{}\" found", agent.agent_key())))
+        let kind = referenced_kind(agent).kind;
+        find().ok_or_else(|| not_found(format!("no ready pod of a {kind} \"{}\" found", agent.agent_key())))
     }
 }
 

@@ -26,7 +26,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use rayon::iter::{IntoParallelIterator as _, ParallelIterator as _};
 use rendered::RenderedFlags;
 
-use crate::api::workload::VersionSource;
+use crate::api::workload::{VersionSource, referenced_kind};
 use crate::cli::common::paint::Paint;
 use crate::cli::common::recorded_sources::{Reach, with_recorded_settings};
 use crate::cli::common::runtime::single_thread_runtime;
@@ -219,7 +219,8 @@ fn simulate_agent(push: &PlannedPush<'_>) -> AgentPreview {
         && VersionSource::of(&manifest) == VersionSource::Cluster
         && push.rendered.deployment_of(&manifest).is_none()
     {
-        return AgentPreview::without_timeline(agent, "not simulated without its Deployment".to_owned());
+        let kind = referenced_kind(&manifest).kind;
+        return AgentPreview::without_timeline(agent, format!("not simulated without its {kind}"));
     }
     let (SimulatedOutcome { moments, message, problem }, with_slow_pods) = push.simulate();
     if moments.is_empty() {

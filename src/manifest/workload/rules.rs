@@ -6,7 +6,7 @@ use crate::api::version::maintains_stable;
 use crate::api::workload::autoscaling::{AutoscalerKind, Autoscaling};
 use crate::api::workload::{
     WORKLOAD, account_of, adopts_objects, below_baseline, checks_release, followed_deployment, is_in_place,
-    revert_paths, rights_on_node, workload_kind,
+    referenced_kind, revert_paths, rights_on_node, workload_kind,
 };
 use crate::manifest::rules::Rules;
 use crate::manifest::syntax::{CheckRule, Diagnostic, Node, quote};
@@ -36,12 +36,13 @@ pub(in crate::manifest) fn check_agent(agent: &Object, root: &Node) -> Vec<Diagn
         spec.keys().filter(|field| !is_allowed(field)).cloned().chain(of_runtime.map(|it| format!("runtime.{it}")));
     let of_packs = ["rollout.candidate", "rollout.trigger"].into_iter();
     let of_packs = of_packs.filter(|field| non_null(agent.spec(), &format!("/{}", field.replace('.', "/"))).is_some());
+    let kind = referenced_kind(agent).kind;
     for field in others.chain(of_packs.map(str::to_owned)) {
         let error = invalid(&format!("spec.{field}"), "not allowed with `workloadRef`");
-        found.push(error.hint("remove it, and edit the Deployment to change the pods"));
+        found.push(error.hint(format!("remove it, and edit the {kind} to change the pods")));
     }
     if let Some(name) = agent.text("/spec/workloadRef/name").filter(|name| *name != agent.name()) {
-        let error = invalid("spec.workloadRef.name", "the agent must have the name of its Deployment");
+        let error = invalid("spec.workloadRef.name", &format!("the agent must have the name of its {kind}"));
         found.push(error.hint(format!("set `metadata.name` to {}", quote(name))));
     }
     found

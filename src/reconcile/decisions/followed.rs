@@ -20,7 +20,7 @@ use crate::reconcile::follow::live::{applier_of, foreign};
 use crate::rollout::input::git::FailureSource;
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::status::release_check::MIGRATION_WARNING;
-use crate::rollout::status::revert::{DEPLOYMENT_HAS, override_advice};
+use crate::rollout::status::revert::{DEPLOYMENT_HAS, has_rejected_version, override_advice};
 use crate::text::some_of;
 
 const NEVER_PUSHED: &str = "Serin pushes no revert for an app that it tests in place";
@@ -96,7 +96,8 @@ impl EditedFiles<'_> {
         // The Application may be unreadable, or have other parameters by now.
         let recorded = if scope.base().is_none() { record.delivery.overrides.clone() } else { None };
         if let Some(overrides) = overrides.or(recorded) {
-            return refused(FailureSource::OutsideGit, format!("{DEPLOYMENT_HAS}; {}", override_advice(&overrides)));
+            let why = format!("{}; {}", has_rejected_version(manifest), override_advice(&overrides));
+            return refused(FailureSource::OutsideGit, why);
         }
         let guilty = match paths.blame(&history, record, &change).await? {
             Ok(guilty) => guilty,

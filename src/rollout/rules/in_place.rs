@@ -43,7 +43,7 @@ pub(crate) fn next(agent: &AgentContext<'_>) -> Transition {
     } else if release_check::is_observable(agent, &next.state) {
         decide(agent, &mut next);
     } else if !agent.world.deployments_are_current {
-        next.waiting = Some(WaitReason::DeploymentWatch);
+        next.waiting = Some(WaitReason::Workload("the API server to return the workloads and their pods".to_owned()));
         next.wake_by(after(agent.now, WATCH_RETRY));
     } else if next.state.active.is_some() {
         next.waiting = Some(if agent.is_synced() { WaitReason::Settling } else { WaitReason::NotSynced });

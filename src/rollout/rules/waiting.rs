@@ -313,7 +313,7 @@ impl WaitReason {
             Self::CorrectionNotDeployed(tool, commit) => {
                 (Commit, format!("{tool} to deploy commit {}, which replaces this release", commit.short()))
             }
-            Self::Settling => (Commit, "a change of the Deployment or its ConfigMaps to settle".to_owned()),
+            Self::Settling => (Commit, "a change of the workload or its ConfigMaps to settle".to_owned()),
             Self::Service { hides: true } => (Routes, "the Service to select only the pods of stable".to_owned()),
             Self::Service { hides: false } => (Routes, "the Service to select the pods of the candidate".to_owned()),
             Self::Connections(side) => {

@@ -3,7 +3,7 @@
 use super::conditions::{Condition, rollout_active, stalled, synced};
 use super::delivery;
 use super::release_check::{self, MIGRATION_WARNING, revert_command};
-use super::released::of_rejection;
+use super::released::{WORKLOAD_JUST_CHANGED, of_rejection};
 use super::report::RolloutReport;
 use crate::api::conditions::{ConditionType, Reason};
 use crate::api::workload::revert_paths;
@@ -72,7 +72,7 @@ pub(super) fn verdict(agent: &AgentContext<'_>, next: &Transition) -> (Reason, S
     let state = &next.state;
     let pending = |message: &str| (Reason::Progressing, message.to_owned());
     if agent.is_settling() {
-        return pending("the workload or its ConfigMaps have just changed");
+        return pending(WORKLOAD_JUST_CHANGED);
     }
     if let Some(verdict) = delivery::partial(agent, state).or_else(|| release_check::verdict(agent, state)) {
         return verdict;

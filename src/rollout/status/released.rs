@@ -7,6 +7,7 @@ use super::details::{ReleaseDetails, StatusDetails};
 use super::revert::reverting;
 use super::{delivery, first_version, guarded, in_place, release_check};
 use crate::api::conditions::{ConditionType, Reason};
+use crate::api::workload::referenced_kind;
 use crate::object::Object;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployed::{DeployUpdate, ReleaseId, VersionOrigin};
@@ -29,6 +30,9 @@ const KIND: ConditionType = ConditionType::Released;
 /// The message while a change settles. The 0.5.0 CLI checks for this text.
 pub(crate) const JUST_CHANGED: &str = "the Deployment or its ConfigMaps have just changed";
 
+/// The same for any kind of workload.
+pub(crate) const WORKLOAD_JUST_CHANGED: &str = "the workload or its ConfigMaps have just changed";
+
 /// The condition, and the same facts as fields. Both are `None` if no other tool deploys the agent.
 #[derive(Default)]
 pub(super) struct Released {
@@ -39,7 +43,8 @@ pub(super) struct Released {
 pub(super) fn render(agent: &AgentContext<'_>, next: &Transition) -> Released {
     let Some(objects) = &agent.world.other_tool else { return Released::default() };
     let Some(release) = &objects.release else {
-        let condition = Condition::is_unknown(KIND, Reason::NotObserved, "waiting for the followed Deployment");
+        let message = format!("waiting for the followed {}", referenced_kind(&agent.world.agent).kind);
+        let condition = Condition::is_unknown(KIND, Reason::NotObserved, message);
         return Released { condition: Some(condition), details: None };
     };
     let (reason, message) = if !agent.is_synced() {

@@ -2,8 +2,9 @@
 
 use super::details::RevertState;
 use super::report::{is_in_review, joined, not_pushed};
-use crate::api::workload::revert_paths;
+use crate::api::workload::{referenced_kind, revert_paths};
 use crate::decision::{Decision, Outcome};
+use crate::object::Object;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployed::VersionOrigin;
 use crate::rollout::input::git::{AgentOrigin, DecisionProgress, FailureSource, GitView};
@@ -110,8 +111,7 @@ fn not_reverting(agent: &AgentContext<'_>, next: &Transition) -> Option<String> 
         return None;
     }
     let rejected = unreverted_edit(agent, next)?;
-    let subject =
-        if agent.is_in_place() { String::new() } else { format!("{DEPLOYMENT_HAS}, {}; ", rejected.candidate.title) };
+    let subject = format!("{}, {}; ", has_rejected_version(&agent.world.agent), rejected.candidate.title);
     if let Some(overrides) = next.state.delivery().and_then(|delivery| delivery.overrides.as_ref()) {
         return Some(format!("{subject}{}", override_advice(overrides)));
     }
@@ -122,6 +122,11 @@ fn not_reverting(agent: &AgentContext<'_>, next: &Transition) -> Option<String> 
         _ => "deploy the stable version again".to_owned(),
     };
     Some(format!("{subject}this cluster has `decisions: false`, so {advice}"))
+}
+
+/// [`DEPLOYMENT_HAS`] for any kind of workload.
+pub(crate) fn has_rejected_version(agent: &Object) -> String {
+    format!("the {} has the rejected version", referenced_kind(agent).kind)
 }
 
 pub(crate) fn override_advice(overrides: &str) -> String {

@@ -5,6 +5,7 @@ use AgentHealth::{Degraded, Healthy, Invalid, Progressing};
 use super::app::{APP, AppTest, CHECK, TESTS, in_place, tests_for, with_canaries};
 use super::wording::view;
 use super::*;
+use crate::api::workload::followed_deployment;
 
 #[test]
 fn a_bad_release_gets_a_pull_request_that_only_a_person_merges() {
@@ -280,4 +281,25 @@ fn the_weight_and_the_pods_of_a_release_count_only_pods_that_run_it() {
         app.release("brief", "kind", 20);
         assert_eq!((weight(&app), ready(&app)), (0, 0), "{kind}");
     }
+}
+
+#[test]
+fn no_message_calls_a_stateful_set_a_deployment() {
+    let mut app = AppTest::in_place("StatefulSet");
+    let check = |test: &AgentTest| {
+        let texts = format!("{:?} {}", test.live_agent().unwrap().at("/status"), test.poll(&mut test.begin_wait()));
+        assert!(!texts.replace("Deployment/worker", "").contains("Deployment"), "{texts}");
+    };
+    app.test.add_pod_fault("bot:2.0", json!({"startsIn": 60}));
+    let commit = app.release("1.0 # by", "2.0 # by", 10);
+    app.release("2.0 # by", "rude # by", 0);
+    app.test.run_looking(40, check);
+    app.test.push_files(&[(AGENT, in_place("StatefulSet", CHECK).replace("rollout:", "facades: [], rollout:"))]);
+    app.test.assert_status(Invalid, "not allowed with `workloadRef`");
+    check(&app.test);
+    app.test.push_files(&[(AGENT, in_place("StatefulSet", CHECK))]);
+    app.test.cluster.delete_by_hand("helm", &followed_deployment(&app.test.live_agent().unwrap()).unwrap());
+    app.test.run_for(30);
+    assert!(!app.test.result_of(&commit).contains("Deployment"), "{}", app.test.result_of(&commit));
+    assert!(!app.test.condition("Released").unwrap().to_string().contains("Deployment"));
 }
