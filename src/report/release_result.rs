@@ -5,6 +5,7 @@ use super::health::known;
 use super::old_messages::revert_state;
 use super::status::AgentCondition;
 use crate::api::conditions::{ConditionType, Reason};
+use crate::api::names::RETRY_ANNOTATION;
 use crate::api::switches::is_suspended;
 use crate::api::workload::{checks_release, is_in_place, pod_source, referenced_kind};
 use crate::object::Object;
@@ -50,6 +51,9 @@ impl ReleaseWait {
         // The commit may be about to create the Deployment.
         if now.is_none() && self.is_commit_unknown(agent) {
             return ChangeResult::Pending(format!("{}; waiting for your tool to create it", not_found()));
+        }
+        if has_unobserved_retry(agent) {
+            return ChangeResult::Pending("waiting for Serin to start the retry".to_owned());
         }
         if let Some(result) = without_source(agent).or_else(|| self.result_of_commit(agent)) {
             return result;
@@ -155,6 +159,13 @@ pub(crate) fn recent_commits(agent: &Object) -> Vec<CommitDetails> {
 
 fn progress_of(agent: &Object, hash: &str) -> Option<CommitProgress> {
     recent_commits(agent).into_iter().find(|known| known.commit.as_str().starts_with(hash)).map(|known| known.progress)
+}
+
+/// Whether the status of an `agent` is older than its last retry. An annotation does not change
+/// the generation, so `observedGeneration` cannot tell.
+fn has_unobserved_retry(agent: &Object) -> bool {
+    let Some(retry) = agent.annotation(RETRY_ANNOTATION) else { return false };
+    StatusDetails::read(agent).release.is_some_and(|release| release.retry.as_deref() != Some(retry))
 }
 
 /// Says that the live release of an `agent` may lack the last commit, or that this commit has a

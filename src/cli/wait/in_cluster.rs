@@ -144,7 +144,6 @@ impl VerdictPoller<'_> {
             if !is_applied {
                 return Ok(ChangeResult::Pending("waiting for Serin to fetch the retry".to_owned()));
             }
-            self.trusts_at = Instant::now() + REPORTING_TIME;
         } else if has_passed && is_newest && *change != commit.hash {
             if commit.is_ahead_of_tool(self.agent, &seen.workload).await {
                 return Ok(ChangeResult::Pending(format!("waiting for your tool to deploy commit {:.7}", commit.hash)));

@@ -42,6 +42,9 @@ pub(crate) struct ReleaseDetails {
     /// Whether it gets no verdict, because a newer commit waits behind it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_replaced: bool,
+    /// The annotation `serin.dev/retry` that the agent had at the time of the verdict.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) retry: Option<String>,
     /// The recent commits to `revertPaths`, newest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) commits: Vec<CommitDetails>,

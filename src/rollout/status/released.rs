@@ -7,6 +7,7 @@ use super::details::{ReleaseDetails, StatusDetails};
 use super::revert::reverting;
 use super::{delivery, first_version, guarded, in_place, release_check};
 use crate::api::conditions::{ConditionType, Reason};
+use crate::api::names::RETRY_ANNOTATION;
 use crate::api::workload::referenced_kind;
 use crate::object::Object;
 use crate::rollout::input::context::AgentContext;
@@ -74,6 +75,7 @@ pub(super) fn render(agent: &AgentContext<'_>, next: &Transition) -> Released {
         message,
         is_settling,
         is_replaced: reason == Reason::Refused && wait_for_correction(agent, &next.state).is_some(),
+        retry: agent.world.agent.annotation(RETRY_ANNOTATION).map(str::to_owned),
         siblings: next.state.release_check().map(|check| check.release.templates()).unwrap_or_default(),
         commits: delivery::commits(&next.state, &agent.key.namespace),
     };

@@ -303,3 +303,20 @@ fn no_message_calls_a_stateful_set_a_deployment() {
     assert!(!app.test.result_of(&commit).contains("Deployment"), "{}", app.test.result_of(&commit));
     assert!(!app.test.condition("Released").unwrap().to_string().contains("Deployment"));
 }
+
+#[test]
+fn a_verdict_from_before_a_retry_is_no_result() {
+    let mut app = AppTest::in_place("Deployment");
+    *app.vendor.lock() = "vague";
+    let commit = app.release("1.0", "2.0", 30);
+    app.test.assert_result(&commit, "Failed(");
+    // Serin applies the annotation before it writes the status.
+    let rollout = app.test.live(Kind::AGENT_ROLLOUT, "agent").unwrap().at("/status/lastResult/rollout").cloned();
+    let annotate = |live: &mut Object| live.set(&["metadata", "annotations", "serin.dev/retry"], rollout.clone());
+    app.test.cluster.edit("serin-sync", &key(Kind::AGENT_RUNTIME, "agent"), annotate).unwrap();
+    app.test.assert_result(&commit, "Pending(\"waiting for Serin to start the retry");
+    *app.vendor.lock() = "";
+    app.test.steer("retry", "/status/lastResult/rollout");
+    app.test.run_looking(30, |test| assert!(!test.result_of(&commit).starts_with("Failed")));
+    app.test.assert_result(&commit, "Live(");
+}
