@@ -66,6 +66,8 @@ pub(crate) struct FailedApp {
     pub(crate) chart_tests: BTreeSet<TreePath>,
     /// Why the failure does not justify a revert, whatever the edits are.
     pub(crate) doubt: Option<String>,
+    /// Whether its tests have included the other workloads, so that their edits must not stay.
+    pub(crate) is_in_place: bool,
     /// Whether a checksum shows that a Secret has changed too.
     has_other_secrets: bool,
 }
@@ -84,6 +86,7 @@ impl FailedApp {
             objects,
             held: None,
             doubt: None,
+            is_in_place: false,
             elsewhere: Vec::new(),
             chart_tests: BTreeSet::new(),
             has_other_secrets: failed.has_other_secrets(stable),
@@ -113,7 +116,7 @@ impl GuiltyCommits {
                     .breaks_references(&outside)
                     .or_else(|| revert.releases_dependents(app, &outside))
                     .or_else(|| restores_removed_name(&revert.files, &app.elsewhere));
-                if harm.is_none() && app.doubt.is_none() {
+                if harm.is_none() && app.doubt.is_none() && !app.is_in_place {
                     return revert;
                 }
                 harm
@@ -121,8 +124,8 @@ impl GuiltyCommits {
             Err(doubt) if app.has_other_secrets => Some(format!("{doubt}, and a revert could restore a revoked key")),
             Err(doubt) => Some(doubt),
         };
-        let doubt = Vec::from_iter(app.doubt.clone().into_iter().chain(of_edits)).join("; ");
-        PlannedRevert { files: self.files.clone(), kept: Vec::new(), doubt: Some(doubt) }
+        let doubt = app.doubt.clone().into_iter().chain(of_edits).reduce(|first, second| format!("{first}; {second}"));
+        PlannedRevert { files: self.files.clone(), kept: Vec::new(), doubt }
     }
 
     /// The revert without the edits of other workloads, or the edits in doubt.

@@ -4,7 +4,6 @@ use jiff::Timestamp;
 
 use crate::api::conditions::Reason;
 use crate::api::names::candidate_deployment;
-use crate::api::workload::TESTED_KINDS;
 use crate::decision::RollbackReason;
 use crate::report::status::AgentStatus;
 use crate::report::times::moment;
@@ -87,10 +86,8 @@ fn after_rejection(status: &AgentStatus, rejected: &RejectedCandidate) -> Vec<St
     }
     if status.can_retry() {
         steps.push(format!("to try the same version again: serin retry {agent}"));
-        // If a sibling has failed, the cause has its `KIND/NAME`.
-        let is_of_canary = !status.is_in_place()
-            && !TESTED_KINDS.iter().any(|kind| rejected.cause().contains(&format!("{}/", kind.kind)));
-        if is_of_canary && explanation.is_some_and(|explanation| !explanation.has_cases) {
+        let needs_logs = explanation.is_some_and(|explanation| !explanation.has_cases && !explanation.is_of_other_pods);
+        if needs_logs && !status.is_in_place() {
             let logs = format!("kubectl -n {} logs deploy/{}", agent.namespace, candidate_deployment(&agent.name));
             steps.push(format!("during that retry, to read its logs: {logs}"));
         }

@@ -125,12 +125,9 @@ impl EditedFiles<'_> {
         if maintains_stable(manifest) || rejected.reason == RollbackReason::Aborted {
             app.doubt = scope.doubt(&guilty);
         }
-        if rejected.is_in_place() || is_in_place(manifest) {
-            let doubts = [Some(NEVER_PUSHED.to_owned()), app.doubt.take()];
-            app.doubt = Some(Vec::from_iter(doubts.into_iter().flatten()).join("; "));
-            if state.has_new_image(base, &failed) {
-                decision.step_log.push(format!("Warning: {MIGRATION_WARNING}."));
-            }
+        app.is_in_place = rejected.is_in_place() || is_in_place(manifest);
+        if app.is_in_place && state.has_new_image(base, &failed) {
+            decision.step_log.push(format!("Warning: {MIGRATION_WARNING}."));
         }
         let restored = base.restored_from(&failed, &agent.namespace);
         if scope.base().is_some() {
@@ -188,15 +185,15 @@ impl EditedFiles<'_> {
         if let Some(outside) = outside.filter(|files| !files.is_empty()) {
             log.push(format!("Not reverted: {}, outside of `revertPaths`.", some_of(&outside)));
         }
-        let Some(doubt) = revert.doubt else {
+        let mut obstacles = Vec::from_iter(app.is_in_place.then_some(NEVER_PUSHED));
+        obstacles.extend(revert.doubt.as_deref());
+        if obstacles.is_empty() {
             self.reverted.extend(texts);
             return Ok(Ok(FollowedRevert { edits, ..FollowedRevert::default() }));
-        };
-        let needs_only_review = doubt == NEVER_PUSHED;
-        let doubt = format!("{doubt}; to revert by hand, run `{command}`");
-        if !needs_only_review {
-            log.push(format!("In doubt: {doubt}."));
         }
+        let by_hand = format!("to revert by hand, run `{command}`");
+        log.extend(revert.doubt.as_ref().map(|doubt| format!("In doubt: {doubt}; {by_hand}.")));
+        let doubt = format!("{}; {by_hand}", obstacles.join("; "));
         Ok(Ok(FollowedRevert { edits, doubt: Some(doubt), ..FollowedRevert::default() }))
     }
 

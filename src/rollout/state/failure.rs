@@ -52,6 +52,9 @@ pub(crate) struct Explanation {
     /// Whether the version ran in place, so that Serin has rolled nothing back.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) in_place: bool,
+    /// Whether pods of another tool have failed, such as those of a worker.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_of_other_pods: bool,
 }
 
 impl FailureEvidence {

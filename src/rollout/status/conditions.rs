@@ -28,10 +28,11 @@ use crate::rollout::writes::autoscaler;
 use crate::rollout::writes::workloads::WorkloadErrors;
 
 /// A condition without its transition time.
+#[derive(Clone)]
 pub(super) struct Condition {
     kind: ConditionType,
     status: ConditionStatus,
-    reason: Reason,
+    pub(super) reason: Reason,
     message: String,
     /// Whether the agent runs in spite of a reason that usually stops it.
     is_tolerated: bool,

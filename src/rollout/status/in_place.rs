@@ -3,7 +3,7 @@
 use super::conditions::{Condition, rollout_active, stalled, synced};
 use super::delivery;
 use super::release_check::{self, MIGRATION_WARNING, revert_command};
-use super::released::{WORKLOAD_JUST_CHANGED, of_rejection};
+use super::released::{Released, WORKLOAD_JUST_CHANGED, of_rejection};
 use super::report::RolloutReport;
 use crate::api::conditions::{ConditionType, Reason};
 use crate::api::workload::revert_paths;
@@ -49,7 +49,7 @@ pub(super) fn conditions(
     agent: &AgentContext<'_>,
     next: &Transition,
     report: &RolloutReport,
-    released: Option<Condition>,
+    released: &Released,
 ) -> Vec<Condition> {
     let state = &next.state;
     let mut conditions = vec![rollout_active(agent.world, next, report)];
@@ -58,11 +58,16 @@ pub(super) fn conditions(
         Some((reason, why)) => Condition::is_false(ConditionType::Guarded, reason, why),
         None => Condition::is_true(ConditionType::Guarded, Reason::InPlace, scope(agent, state)),
     });
-    conditions.extend(released);
+    let is_open =
+        released.condition.as_ref().is_some_and(|it| it.reason == Reason::Progressing) && state.active.is_none();
+    let reconciling = match &released.details {
+        Some(details) if is_open => {
+            Some(Condition::is_true(ConditionType::Reconciling, Reason::Progressing, &details.message))
+        }
+        Some(_) | None => None,
+    };
+    conditions.extend(released.condition.clone());
     conditions.push(ready(agent, state));
-    let (reason, message) = verdict(agent, next);
-    let is_open = reason == Reason::Progressing && state.active.is_none();
-    let reconciling = is_open.then(|| Condition::is_true(ConditionType::Reconciling, reason, message));
     conditions.extend(stalled(&conditions).or(reconciling));
     conditions
 }

@@ -53,7 +53,7 @@ pub(crate) fn render(
     let ready = stable.into_iter().chain(candidate).map(|deployment| deployment.ready).sum();
     let released = released::render(agent, next);
     let conditions = if agent.is_in_place() {
-        in_place::conditions(agent, next, report, released.condition)
+        in_place::conditions(agent, next, report, &released)
     } else {
         conditions(agent, next, report, problems, ready, released.condition)
     };

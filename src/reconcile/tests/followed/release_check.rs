@@ -115,12 +115,13 @@ pub(super) fn with_each_record() -> [AgentTest; 4] {
     rejected.release("brief", "kind", 0);
     rejected.restart(40);
 
-    let mut unread = AppTest::in_place("Deployment");
-    unread.release("brief", "kind", 10);
+    let mut without_pod = AppTest::in_place("Deployment");
+    without_pod.test.add_pod_fault("typo", json!({"waits": "ImagePullBackOff"}));
+    without_pod.release("1.0 # by", "typo # by", 150);
 
     let mut outdated = AppTest::followed();
     outdated.deploy_other_file();
     outdated.release("1.0 # by", "2.0 # by", 60);
     outdated.release("1.0 # worker", "2.0 # worker", 5);
-    [failing.test, rejected.test, unread.test, outdated.test]
+    [failing.test, rejected.test, without_pod.test, outdated.test]
 }

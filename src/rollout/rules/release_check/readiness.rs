@@ -11,7 +11,7 @@ use crate::rollout::input::app::{AppWorkload, UpdateProgress};
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::rules::steps::{CandidateFailure, StepOutcome};
 use crate::rollout::rules::waiting::{Wait, WaitReason};
-use crate::rollout::state::failure::FailureEvidence;
+use crate::rollout::state::failure::{Explanation, FailureEvidence};
 use crate::rollout::state::release_check::ReleaseCheck;
 
 /// No watch shows these pods, and a crash need not change the status of their workload.
@@ -55,12 +55,15 @@ pub(in crate::rollout::rules) fn step_outcome(agent: &AgentContext<'_>) -> Optio
         Readiness::Blocked(why) | Readiness::Failed(why) => {
             wait(WaitReason::WorkloadProblem(why), after(agent.now, POD_POLL))
         }
-        Readiness::FailedByVersion(detail) => StepOutcome::Failed(CandidateFailure {
-            reason: RollbackReason::PodUnhealthy,
-            waiting: WaitReason::WorkloadProblem(detail.clone()),
-            detail,
-            evidence: FailureEvidence::NONE,
-        }),
+        Readiness::FailedByVersion(detail) => {
+            let explanation = Explanation { cause: detail.clone(), is_of_other_pods: true, ..Explanation::default() };
+            StepOutcome::Failed(CandidateFailure {
+                reason: RollbackReason::PodUnhealthy,
+                waiting: WaitReason::WorkloadProblem(detail.clone()),
+                detail,
+                evidence: FailureEvidence { explanation: Some(Box::new(explanation)), ..FailureEvidence::NONE },
+            })
+        }
     })
 }
 
