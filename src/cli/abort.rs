@@ -152,16 +152,7 @@ pub(super) fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
             format!("all traffic returns to the stable version{now}, and the candidate's pods are deleted")
         }
     };
-    Ok(PlannedCommit {
-        edit,
-        content,
-        reason: None,
-        undone: None,
-        effect,
-        during_freeze: DuringFreeze::GoesOn,
-        notes: Vec::new(),
-        hint: None,
-    })
+    Ok(PlannedCommit { content, ..PlannedCommit::new(edit, effect, DuringFreeze::GoesOn) })
 }
 
 /// The edit for a followed Deployment, whose change Serin reverts itself.

@@ -72,16 +72,7 @@ pub(super) fn plan_after_tests(agent: &AgentInGit) -> Result<PlannedCommit, Fail
         "{candidate} is promoted as soon as its analyses at weight 0 have passed, and the other steps are skipped"
     );
     let notes = Vec::from_iter(agent.newer_commit_note());
-    Ok(PlannedCommit {
-        edit,
-        content: None,
-        reason: None,
-        undone: None,
-        effect,
-        during_freeze: DuringFreeze::Waits,
-        notes,
-        hint: None,
-    })
+    Ok(PlannedCommit { notes, ..PlannedCommit::new(edit, effect, DuringFreeze::Waits) })
 }
 
 fn promotable_candidate(agent: &AgentInGit) -> Result<String, Failure> {
@@ -131,16 +122,7 @@ pub(super) fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
     let is_paused =
         step.is_some_and(|step| commit::step(&agent.with_settings(), step) == Some(Step::Pause(Pause::Indefinite)));
     let hint = is_paused.then_some("to end only the pause, and continue with the next step, run serin resume");
-    Ok(PlannedCommit {
-        edit,
-        content: None,
-        reason: None,
-        undone: None,
-        effect,
-        during_freeze: DuringFreeze::GoesOn,
-        notes: notes(agent),
-        hint,
-    })
+    Ok(PlannedCommit { notes: notes(agent), hint, ..PlannedCommit::new(edit, effect, DuringFreeze::GoesOn) })
 }
 
 /// What speaks against the promotion.

@@ -67,16 +67,7 @@ pub(super) fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
     let ends_stable = steps.get(number) == Some(&Step::SetWeight(Weight::FULL));
     let notes = [(ends_stable, COMPARISON_NOTE), (!has_checks, BACKGROUND_NOTE)].into_iter();
     let notes = notes.filter(|(applies, _)| is_watched && *applies).map(|(_, note)| note.to_owned()).collect();
-    Ok(PlannedCommit {
-        edit,
-        content: None,
-        reason: None,
-        undone: None,
-        effect,
-        during_freeze: DuringFreeze::Waits,
-        notes,
-        hint,
-    })
+    Ok(PlannedCommit { notes, hint, ..PlannedCommit::new(edit, effect, DuringFreeze::Waits) })
 }
 
 /// What holds the rollout besides its pause, as the words after "waits for". A freeze is named by

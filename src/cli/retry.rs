@@ -95,16 +95,7 @@ pub(super) fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
     let first = steps.first().map(|step| format!(": {step}")).unwrap_or_default();
     let effect = format!("a new rollout of {candidate} starts at step 1 of {}{first}", steps.len());
     let notes = notes(agent, &edit.agent, retried_content);
-    Ok(PlannedCommit {
-        edit,
-        content,
-        reason: None,
-        undone: None,
-        effect,
-        during_freeze: DuringFreeze::Waits,
-        notes,
-        hint: None,
-    })
+    Ok(PlannedCommit { content, notes, ..PlannedCommit::new(edit, effect, DuringFreeze::Waits) })
 }
 
 /// Undoes the revert of a followed Deployment.

@@ -280,6 +280,12 @@ pub(crate) struct PlannedCommit {
     pub(crate) hint: Option<&'static str>,
 }
 
+impl PlannedCommit {
+    pub(crate) fn new(edit: ManualEdit, effect: String, during_freeze: DuringFreeze) -> Self {
+        Self { edit, content: None, reason: None, undone: None, effect, during_freeze, notes: Vec::new(), hint: None }
+    }
+}
+
 /// What is known of a commit before it is made.
 pub(crate) struct ManualCommit<'a> {
     /// The commit for which it was planned.
