@@ -3,7 +3,7 @@
 //! Only the first agent has a pod, so that a small machine holds many. At the end, one more agent
 //! gets a bad and a good release.
 //!
-//! `cargo bench --bench follow -- --agents=1000 --config-maps=10000`
+//! `cargo bench --bench follow -- --agents=1000 --config-maps=10000 --check-release=1`
 
 #[expect(dead_code, reason = "each program uses a part of it")]
 #[path = "common/agents.rs"]
@@ -21,6 +21,7 @@ use std::time::Duration;
 use agents::{Agents, until_at_rest};
 use common::{Goal, Process, median, now, option, patiently, repeat};
 use futures::StreamExt as _;
+use releases::follow_field;
 use serde_json::json;
 use support::manifests::app;
 use support::site::Site;
@@ -53,7 +54,7 @@ async fn install(count: u64, follows: bool) -> Site {
             "spec": {"workloadRef": {"kind": "Deployment", "name": name}, "rollout": {"preset": "safe"}},
         });
         if follows {
-            agent["spec"]["workloadRef"]["follow"] = json!({"revertPaths": [format!("apps/{name}.txt")]});
+            agent["spec"]["workloadRef"]["follow"] = follow_field(&format!("apps/{name}.txt"));
             agent["spec"]["runtime"]["replicas"] = u8::from(index == 0).into();
             site.clone.write(&format!("apps/{name}.txt"), "1");
         }

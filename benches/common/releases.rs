@@ -13,13 +13,22 @@ use serin::object::{Kind, ObjectKey};
 use tokio::task::{JoinHandle, spawn_blocking};
 
 use crate::agents::{Agents, until_at_rest};
-use crate::common::{Goal, Table, now, patiently};
+use crate::common::{Goal, Table, now, option, patiently};
 use crate::support::http_server::HttpServer;
 use crate::support::manifests::app;
 use crate::support::site::{AGENT, Site};
 
 const VALUES: &str = "apps/values.txt";
 const PODS: u64 = 2;
+
+/// `workloadRef.follow`. `--check-release=0` omits the field that 0.5.0 does not know.
+pub(crate) fn follow_field(revert_path: &str) -> Value {
+    let mut follow = json!({"revertPaths": [revert_path]});
+    if option("check-release", 1) == 1 {
+        follow["checkRelease"] = true.into();
+    }
+    follow
+}
 
 /// Adds an agent to the `count` of the site, and times a bad and a good release.
 pub(crate) async fn measure(site: &Site, count: u64, table: &mut Table) {
@@ -75,7 +84,7 @@ async fn install(site: &Site, scores_port: u16) {
     let analysis = manifest("RolloutAnalysis", json!({"metrics": [metric]}));
     let steps = json!([{"setWeight": 0}, {"analysis": {"templateName": AGENT}}, {"setWeight": 100}]);
     let spec = json!({
-        "workloadRef": {"kind": "Deployment", "name": AGENT, "follow": {"revertPaths": [VALUES]}},
+        "workloadRef": {"kind": "Deployment", "name": AGENT, "follow": follow_field(VALUES)},
         "runtime": {"replicas": PODS},
         "rollout": {"preset": "safe", "steps": steps},
     });
