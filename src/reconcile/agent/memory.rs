@@ -4,17 +4,18 @@ use std::sync::Arc;
 
 use super::credential_digests::CredentialDigests;
 use super::measurements::Measurements;
-use super::neighbours::NeighbourLists;
 use super::own_writes::OwnWrites;
 use super::refused_writes::RefusedWrites;
 use super::signing_keys::SigningKeys;
 use super::upcoming::UpcomingMeasurements;
+use crate::api::neighbours::NeighbourIndex;
 use crate::clock::Clock;
 use crate::cluster::ClusterReader;
 use crate::ids::AgentKey;
 use crate::measure::source::MetricSource;
 use crate::reconcile::follow::app::WorkloadIndex;
 use crate::reconcile::follow::memory::FollowMemory;
+use crate::reconcile::memory::index_cache::IndexCache;
 use crate::telemetry::Metrics;
 
 /// The state of [`Task::Agent`](crate::reconcile::Task::Agent).
@@ -23,8 +24,8 @@ pub(crate) struct AgentMemory {
     pub(crate) upcoming: UpcomingMeasurements,
     pub(crate) own_writes: OwnWrites,
     pub(crate) followed: FollowMemory,
-    pub(crate) neighbours: NeighbourLists,
-    pub(crate) workloads: WorkloadIndex,
+    pub(crate) neighbours: IndexCache<NeighbourIndex>,
+    pub(crate) workloads: IndexCache<WorkloadIndex>,
     pub(super) credential_digests: CredentialDigests,
     pub(super) refused_writes: RefusedWrites,
     pub(super) signing_keys: SigningKeys,
@@ -42,8 +43,8 @@ impl AgentMemory {
             upcoming: UpcomingMeasurements::default(),
             own_writes: OwnWrites::default(),
             followed: FollowMemory::default(),
-            neighbours: NeighbourLists::default(),
-            workloads: WorkloadIndex::default(),
+            neighbours: IndexCache::default(),
+            workloads: IndexCache::default(),
             credential_digests: CredentialDigests::default(),
             refused_writes: RefusedWrites::default(),
             signing_keys: SigningKeys::default(),

@@ -1,82 +1,33 @@
 //! Reads the objects around the Deployment and the routes of an agent, for its status.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
-
-use parking_lot::Mutex;
 
 use crate::api::ConversationQuery;
 use crate::api::neighbours::{
     NeighbourFindings, NeighbourIndex, Neighbours, PodLabels, TestTraffic, watched_neighbours,
 };
 use crate::api::workload::{AUTOSCALER_KINDS, SCALED_NAME, has_workload_ref, is_in_place, stable_name};
-use crate::cluster::{ClusterError, ClusterReader, one_or_all};
+use crate::cluster::ClusterError;
 use crate::manifest::workload::followed::ignores_readiness;
 use crate::object::{Kind, Object, ObjectKey};
+use crate::reconcile::Controller;
 use crate::reconcile::follow::live::of_others;
+use crate::reconcile::memory::index_cache::ObjectIndex;
 use crate::reconcile::memory::reference_index::Referent;
 use crate::reconcile::sources::Source;
-use crate::reconcile::{Controller, all_of};
 use crate::rollout::input::world::World;
 use crate::rollout::routing::{RelatedLookup, RouterKind, router_of};
 
 type Listed = Vec<Arc<Object>>;
 
-/// The objects of each kind and namespace. The watches store them packed, and cannot find a
-/// selector, so each pass would otherwise unpack all Services of its namespace.
-#[derive(Default)]
-pub(crate) struct NeighbourLists(Mutex<BTreeMap<(Kind, String), Arc<CachedList>>>);
-
-#[derive(Default)]
-struct CachedList {
-    /// `None`: the last read has failed, or there was none.
-    index: futures::lock::Mutex<Option<NeighbourIndex>>,
-    /// The objects that have changed since the last read began.
-    changed: Mutex<BTreeSet<ObjectKey>>,
-}
-
-impl NeighbourLists {
-    /// See [`NeighbourIndex::around`].
-    async fn list(
-        &self,
-        cluster: &dyn ClusterReader,
-        kind: &Kind,
-        namespace: &str,
-        pods: &PodLabels,
-    ) -> Result<Listed, ClusterError> {
-        let reader = if RouterKind::includes(kind) { cluster } else { of_others(cluster) };
-        let cached = Arc::clone(self.0.lock().entry((kind.clone(), namespace.to_owned())).or_default());
-        let mut stored = cached.index.lock().await;
-        let changed = std::mem::take(&mut *cached.changed.lock());
-        let (mut index, current) = match stored.take() {
-            Some(index) => (index, all_of(reader, &changed).await?),
-            None => (NeighbourIndex::default(), reader.list(kind, one_or_all(namespace)).await?),
-        };
-        for key in &changed {
-            index.remove(key);
-        }
-        for object in current {
-            index.insert(object);
-        }
-        Ok(stored.insert(index).around(pods))
+impl ObjectIndex for NeighbourIndex {
+    fn insert(&mut self, object: Arc<Object>) {
+        self.insert(object);
     }
 
-    /// Whether a pass has listed this kind in a namespace.
-    pub(crate) fn has_list(&self, kind: &Kind, namespace: &str) -> bool {
-        self.0.lock().contains_key(&(kind.clone(), namespace.to_owned()))
-    }
-
-    pub(crate) fn invalidate(&self, changed: &ObjectKey) {
-        let lists = self.0.lock();
-        for namespace in [changed.namespace.clone(), String::new()] {
-            if let Some(cached) = lists.get(&(changed.kind.clone(), namespace)) {
-                cached.changed.lock().insert(changed.clone());
-            }
-        }
-    }
-
-    pub(crate) fn clear(&self) {
-        self.0.lock().clear();
+    fn remove(&mut self, key: &ObjectKey) {
+        self.remove(key);
     }
 }
 
@@ -90,6 +41,13 @@ pub(crate) fn add_listed(neighbours: &mut Neighbours, kind: Kind, listed: Result
 }
 
 impl Controller {
+    /// See [`NeighbourIndex::around`].
+    async fn list_neighbours(&self, kind: &Kind, namespace: &str, pods: &PodLabels) -> Result<Listed, ClusterError> {
+        let cluster = &*self.cluster;
+        let reader = if RouterKind::includes(kind) { cluster } else { of_others(cluster) };
+        self.agents.neighbours.read(reader, kind, namespace, |index| index.around(pods)).await
+    }
+
     pub(super) async fn around_routes(&self, world: &World) -> Neighbours {
         let agent = world.agent.agent_key();
         let mut related = Neighbours::default();
@@ -102,7 +60,7 @@ impl Controller {
                 RelatedLookup::List { kind, namespace } => {
                     self.reference_index.add(&agent, [Referent::Neighbours(namespace.clone())].into_iter());
                     let pods = PodLabels::of(&world.agent);
-                    let listed = self.agents.neighbours.list(&*self.cluster, &kind, &namespace, &pods).await;
+                    let listed = self.list_neighbours(&kind, &namespace, &pods).await;
                     add_listed(&mut related, kind, listed);
                 }
             }
@@ -122,7 +80,7 @@ impl Controller {
         let mut neighbours = Neighbours::default();
         let pods = PodLabels::of(agent);
         for kind in watched_neighbours() {
-            let listed = self.agents.neighbours.list(&*self.cluster, &kind, namespace, &pods).await;
+            let listed = self.list_neighbours(&kind, namespace, &pods).await;
             add_listed(&mut neighbours, kind, listed);
         }
         if let Some(of_tool) = &world.other_tool {

@@ -28,6 +28,7 @@ impl Controller {
     /// If the object cannot be read.
     pub async fn tasks_after_change(&self, changed: &ObjectKey) -> Result<Vec<Task>, PassError> {
         self.agents.neighbours.invalidate(changed);
+        self.agents.workloads.invalidate(changed);
         let mut agents = match &changed.kind {
             kind if is_network_policy(kind) || *kind == INGRESS => {
                 self.reference_index.to(&Referent::Neighbours(changed.namespace.clone()))
@@ -57,7 +58,7 @@ impl Controller {
         // A Service that ignores readiness can make any followed agent in its namespace invalid.
         // Check `has_list` first, because `foreign` starts watches that only some agents need.
         if changed.kind == Kind::SERVICE
-            && self.agents.neighbours.has_list(&changed.kind, &changed.namespace)
+            && self.agents.neighbours.has(&changed.kind, &changed.namespace)
             && let Ok(Some(service)) = foreign(&*self.cluster, changed).await
             && ignores_readiness(&service)
         {

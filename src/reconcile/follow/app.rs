@@ -3,8 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use parking_lot::Mutex;
-
 use super::live::{foreign, of_others, reader_of, versioned_config_maps};
 use crate::api::names::{AGENT_LABEL, PORT_ANNOTATION, WORKLOAD_LABEL};
 use crate::api::siblings::{SharedPart, workload_name};
@@ -15,61 +13,33 @@ use crate::api::workload::{
 use crate::cluster::{ClusterError, ClusterReader};
 use crate::ids::AgentKey;
 use crate::object::{Kind, LabelSelector, Object, ObjectKey};
+use crate::reconcile::Controller;
+use crate::reconcile::memory::index_cache::ObjectIndex;
 use crate::reconcile::memory::reference_index::Referent;
-use crate::reconcile::{Controller, all_of};
 use crate::rollout::Deployment;
 use crate::rollout::input::app::{AppWorkload, AppWorkloads, owns_pod};
 use crate::rollout::input::world::World;
 
-/// The parts of each workload, by kind and namespace. Without it, each pass would unpack all
-/// Deployments of its namespace.
+/// The parts of each workload, by its name.
 #[derive(Default)]
-pub(crate) struct WorkloadIndex(Mutex<BTreeMap<(Kind, String), Arc<IndexedKind>>>);
+pub(crate) struct WorkloadIndex(BTreeMap<String, BTreeSet<SharedPart>>);
 
-#[derive(Default)]
-struct IndexedKind {
-    /// By name. `None`: the last read has failed, or there was none.
-    parts: futures::lock::Mutex<Option<BTreeMap<String, BTreeSet<SharedPart>>>>,
-    /// The workloads that have changed since the last read began.
-    changed: Mutex<BTreeSet<ObjectKey>>,
+impl ObjectIndex for WorkloadIndex {
+    fn insert(&mut self, workload: Arc<Object>) {
+        if workload.label(WORKLOAD_LABEL).is_none() && !workload.is_terminating() {
+            self.0.insert(workload.name().to_owned(), SharedPart::all_of(&workload));
+        }
+    }
+
+    fn remove(&mut self, key: &ObjectKey) {
+        self.0.remove(&key.name);
+    }
 }
 
 impl WorkloadIndex {
-    /// The workloads that have one of the `parts`.
-    async fn sharing(
-        &self,
-        cluster: &dyn ClusterReader,
-        kind: &Kind,
-        namespace: &str,
-        parts: &BTreeSet<SharedPart>,
-    ) -> Result<Vec<ObjectKey>, ClusterError> {
-        let indexed = Arc::clone(self.0.lock().entry((kind.clone(), namespace.to_owned())).or_default());
-        let mut stored = indexed.parts.lock().await;
-        let changed = std::mem::take(&mut *indexed.changed.lock());
-        let (mut by_name, current) = match stored.take() {
-            Some(by_name) => (by_name, all_of(cluster, &changed).await?),
-            None => (BTreeMap::new(), cluster.list(kind, Some(namespace)).await?),
-        };
-        for key in &changed {
-            by_name.remove(&key.name);
-        }
-        for workload in current.iter().filter(|live| live.label(WORKLOAD_LABEL).is_none() && !live.is_terminating()) {
-            by_name.insert(workload.name().to_owned(), SharedPart::all_of(workload));
-        }
-        let found = stored.insert(by_name).iter().filter(|(_, own)| !own.is_disjoint(parts));
-        Ok(found.map(|(name, _)| ObjectKey::new(kind.clone(), namespace, name)).collect())
-    }
-
-    /// Returns whether the kind of the `changed` object is indexed in its namespace.
-    fn invalidate(&self, changed: &ObjectKey) -> bool {
-        let all = self.0.lock();
-        let Some(indexed) = all.get(&(changed.kind.clone(), changed.namespace.clone())) else { return false };
-        indexed.changed.lock().insert(changed.clone());
-        true
-    }
-
-    pub(crate) fn clear(&self) {
-        self.0.lock().clear();
+    /// The names of the workloads that have one of the `parts`.
+    fn sharing(&self, parts: &BTreeSet<SharedPart>) -> Vec<String> {
+        self.0.iter().filter(|(_, own)| !own.is_disjoint(parts)).map(|(name, _)| name.clone()).collect()
     }
 }
 
@@ -86,8 +56,7 @@ impl Controller {
 
     /// The agents of which a `changed` workload may be a sibling.
     pub(crate) async fn agents_beside(&self, changed: &ObjectKey) -> Vec<AgentKey> {
-        if !TESTED_KINDS.contains(&changed.kind)
-            || !self.agents.workloads.invalidate(changed)
+        if !self.agents.workloads.has(&changed.kind, &changed.namespace)
             || self.reference_index.has(&AgentKey::new(&changed.namespace, &changed.name))
         {
             return Vec::new();
@@ -110,9 +79,10 @@ impl Controller {
         let mut app = AppWorkloads::default();
         let mut keys = BTreeSet::new();
         for kind in TESTED_KINDS {
-            match self.agents.workloads.sharing(reader_of(cluster, &kind), &kind, &agent.namespace, &parts).await {
+            let reader = reader_of(cluster, &kind);
+            match self.agents.workloads.read(reader, &kind, &agent.namespace, |index| index.sharing(&parts)).await {
                 Err(ClusterError::Forbidden { .. }) if kind == STATEFUL_SET => app.lacks_stateful_sets = true,
-                found => keys.extend(found?),
+                names => keys.extend(names?.iter().map(|name| ObjectKey::new(kind.clone(), &agent.namespace, name))),
             }
         }
         keys.remove(&workload.key());

@@ -6,6 +6,7 @@ pub(crate) mod branches;
 pub(crate) mod cached_status;
 pub(crate) mod copies;
 mod drift;
+pub(crate) mod index_cache;
 pub(crate) mod reference_index;
 
 use std::sync::Arc;
