@@ -20,7 +20,7 @@ impl Notification {
             NotificationEvent::Waiting => format!("{candidate} waits for a person"),
             NotificationEvent::Promoted => format!("promoted {candidate}"),
             NotificationEvent::RolledBack if self.is_rejected_in_place => {
-                format!("rejected {candidate}, which users get until you deploy a revert or a fix")
+                format!("rejected {candidate}, which your workload keeps until you deploy a revert or a fix")
             }
             NotificationEvent::RolledBack => format!("rolled back {candidate}"),
             NotificationEvent::Stuck => "stuck".to_owned(),

@@ -23,7 +23,7 @@ pub(crate) fn abort_notes(status: &AgentStatus, describe: impl Fn(&CommitSha) ->
         ),
     }];
     if record.is_in_place {
-        notes.push("the abort moves no traffic; users get this release until you deploy a revert".to_owned());
+        notes.push("the abort moves no traffic; your workload keeps this release until you deploy a revert".to_owned());
     }
     if status.has_outage() {
         notes.push("stable is failing requests, so users get errors after the abort".to_owned());
