@@ -115,8 +115,13 @@ impl AppTest {
         self.test.write("app/secret.yaml", "key: new\n");
         self.test.fetch();
         let commit = self.tip();
-        self.patch(&json!({"metadata": {"annotations": {REVISION_ANNOTATION: commit}}}), 20);
+        self.report(&commit, 20);
         commit
+    }
+
+    /// Names the deployed commit, as a pipeline does.
+    pub(super) fn report(&mut self, commit: &CommitSha, seconds: i64) {
+        self.patch(&json!({"metadata": {"annotations": {REVISION_ANNOTATION: commit}}}), seconds);
     }
 
     pub(super) fn tip(&self) -> CommitSha {

@@ -253,8 +253,10 @@ fn an_agent_keeps_following_when_follow_loses_its_last_field() {
 fn a_release_of_several_commits_is_not_attributed_to_the_last_one() {
     let mut app = AppTest::in_place("Deployment");
     let good = app.test.live(Kind::DEPLOYMENT, "agent").unwrap().spec().clone();
-    let bad = app.release("1.0 # by", "rude # by", 4);
+    let bad = app.release("1.0 # by", "rude # by", 0);
+    app.report(&bad, 4);
     let innocent = app.release("brief", "kind", 0);
+    app.report(&innocent, 0);
     app.restart(40);
     app.test.assert_result(&innocent, "\" and 1 earlier commit (analysis failed)");
 
@@ -294,7 +296,10 @@ fn no_message_calls_a_stateful_set_a_deployment() {
     let commit = app.release("1.0 # by", "2.0 # by", 10);
     app.release("2.0 # by", "rude # by", 0);
     app.test.run_looking(40, check);
-    app.test.push_files(&[(AGENT, in_place("StatefulSet", CHECK).replace("rollout:", "facades: [], rollout:"))]);
+    app.test.push_files(&[(
+        AGENT,
+        in_place("StatefulSet", CHECK).replace("rollout:", "promptPackRef: {name: pack}, rollout:"),
+    )]);
     app.test.assert_status(Invalid, "not allowed with `workloadRef`");
     check(&app.test);
     app.test.push_files(&[(AGENT, in_place("StatefulSet", CHECK))]);

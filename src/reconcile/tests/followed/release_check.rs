@@ -111,8 +111,9 @@ pub(super) fn with_each_record() -> [AgentTest; 4] {
     failing.release("1.1 # worker", "1.2 # worker", 10);
 
     let mut rejected = AppTest::in_place("StatefulSet");
-    rejected.release("1.0", "rude", 4);
-    rejected.release("brief", "kind", 0);
+    rejected.release("1.0", "rude", 0);
+    let second = rejected.release("brief", "kind", 0);
+    rejected.report(&second, 0);
     rejected.restart(40);
 
     let mut without_pod = AppTest::in_place("Deployment");
