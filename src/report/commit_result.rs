@@ -384,9 +384,9 @@ fn result_of_agent(manifest: &Object, status: &AgentStatus, parts: &ChangedParts
         [Reason::CandidateNotStarted, Reason::DecisionBlocked, Reason::DeployFailed].into_iter().any(has);
     // While an app joins, its Deployment still has pods.
     let of_join = [Reason::OriginalHasPods, Reason::OtherAutoscaler];
-    let is_expected = |it: &AgentCondition| {
-        of_join.iter().chain(&[Reason::RuntimeNotReady]).any(|reason| it.reason == reason.to_string())
-    };
+    let of_start = [Reason::RuntimeNotReady, Reason::PodsNotReady];
+    let is_expected =
+        |it: &AgentCondition| of_join.iter().chain(&of_start).any(|reason| it.reason == reason.to_string());
     let is_joining = of_join.into_iter().any(has) && status.problems().all(is_expected);
     let is_reconciling = status.conditions.iter().any(|it| it.kind == ConditionType::Reconciling.to_string());
     match (status.phase, status.health()) {
@@ -447,6 +447,23 @@ fn keeps(before: &Value, after: &Value, now: &Value) -> bool {
 mod tests {
     use super::*;
     use crate::rollout::status::revert::REVERTING;
+
+    #[test]
+    fn a_first_pod_that_starts_slowly_does_not_fail_the_commit_with_which_an_app_joins() {
+        let result = |reason: &str| {
+            let conditions = serde_json::json!([
+                {"type": "Guarded", "status": "False", "reason": "OriginalHasPods"},
+                {"type": "PodsReady", "status": "False", "reason": reason},
+                {"type": "Reconciling", "status": "True", "reason": "Progressing"},
+            ]);
+            let agent = "version: 1, agent: {namespace: shop, name: bot}, phase: idle, message: ''";
+            let status: AgentStatus =
+                serde_saphyr::from_str(&format!("{{{agent}, conditions: {conditions}}}")).unwrap();
+            result_of_agent(&Object::bare(&ObjectKey::agent(&status.agent)), &status, &ChangedParts::default())
+        };
+        assert!(matches!(result("PodsNotReady"), ChangeResult::Pending(_)));
+        assert!(matches!(result("PodsFailing"), ChangeResult::Failed(_)));
+    }
 
     #[test]
     fn the_fields_of_a_revert_count_whatever_its_message_says() {
