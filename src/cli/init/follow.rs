@@ -345,7 +345,8 @@ fn first_steps(file: &str, installed: Installed, access: TokenAccess) -> String 
     if installed == Installed::WithSource {
         // A running source would refuse the agent until it has the new values.
         format!(
-            "1. Allow the new agent. Serin refuses it until its pod has the values, about a minute later:\n     \
+            "1. Allow the new agent. Serin refuses it until its pod has the values, about a minute later, and\n   \
+                step 3 can fail until then:\n     \
                 helm upgrade {}\n\
              2. {push}",
             helm_arguments()

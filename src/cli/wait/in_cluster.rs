@@ -14,6 +14,7 @@ use super::siblings::{REPORTING_TIME, unobserved_sibling};
 use super::{WaitArgs, not_found};
 use crate::api::workload::{TESTED_KINDS, checks_release, followed_deployment};
 use crate::cli::common::connect::{cluster_failure, with_cluster_timeout};
+use crate::cli::common::daemons::SerinStates;
 use crate::cli::common::selection::Selection;
 use crate::cli::common::switched_agent::SwitchedAgent;
 use crate::cli::exit::{ExitStatus, Failure, usage};
@@ -55,6 +56,13 @@ pub(super) fn run(
         let mut applied_at = started;
         loop {
             let mut result = poller.result(&mut seen).await?;
+            // New settings can end this refusal, so the wait goes on.
+            if seen.agent.is_none()
+                && let ChangeResult::Pending(text) = &mut result
+                && let Some(why) = why_not_created(&agent, &selection).await
+            {
+                *text = format!("{text}: {why}");
+            }
             let is_timed_out = args.timeout.is_some_and(|timeout| started.elapsed() >= timeout);
             if matches!(result, ChangeResult::Live(_) | ChangeResult::Failed(_)) {
                 if let Some(live) = seen.agent.as_deref()
@@ -189,6 +197,13 @@ async fn read(agent: &SwitchedAgent) -> Result<LiveRelease, Failure> {
     let release =
         with_cluster_timeout(async { release_id(&agent.server, &workload).await.map_err(cluster_failure) }).await?;
     Ok(LiveRelease { workload, release, agent: live })
+}
+
+/// Why Serin has refused an agent in git. `None` also if the user may not read Serin's state.
+async fn why_not_created(agent: &SwitchedAgent, selection: &Selection) -> Option<String> {
+    let serin = with_cluster_timeout(async { Ok(SerinStates::read(&agent.server, selection).await) }).await.ok()?;
+    let status = serin.missing_agents(&[]).into_iter().find(|status| status.agent == agent.key)?;
+    Some(status.message).filter(|message| !message.is_empty())
 }
 
 /// The workload of an agent that does not exist yet.

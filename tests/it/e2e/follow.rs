@@ -62,6 +62,11 @@ async fn a_pipeline_waits_for_its_commits_and_people_abort_retry_and_promote() {
     let flags = [&format!("--repo={}", site.repo()), "--path=serin", "--revert-path=app"];
     site.start_with_flags(&flags[..2]).await;
     wait("HEAD", 1, "is not allowed for this source");
+    let in_cluster = ["wait", AGENT, "--in-cluster", "-n", &site.namespace, "--timeout=1s", &kubeconfig];
+    until("the wait in the cluster has the refusal", || async {
+        serin_in(site.clone.directory(), &in_cluster).stdout.contains("is not allowed for this source")
+    })
+    .await;
     site.terminate().await;
     site.start_with_flags(&flags).await;
     until("the refusal has ended", || async { serin_in(site.clone.directory(), &["wait", "--timeout=5s"]).code == 0 })
