@@ -72,8 +72,7 @@ impl Controller {
         if is_decision && matches!(world.version_origin, VersionOrigin::Git) {
             return None;
         }
-        let deployed = state.followed.as_ref().and_then(|record| record.version.as_ref());
-        let earlier = deployed.map_or(0, |version| version.commits.len().saturating_sub(1));
+        let earlier = state.deployed_commits().len().saturating_sub(1);
         Some(ReleaseCommit { earlier, ..ReleaseCommit::new(commit, message.lines().next()?) })
     }
 }

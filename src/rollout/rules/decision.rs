@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::gaps;
 use crate::decision::{Decision, Outcome};
-use crate::ids::RolloutId;
+use crate::ids::{CommitSha, RolloutId};
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::rules::transition::Transition;
 use crate::rollout::rules::trigger::TriggerWait;
@@ -16,6 +16,7 @@ use crate::rollout::rules::{on_edit, settled};
 use crate::rollout::state::active::Phase;
 use crate::rollout::state::candidates::CandidateVersion;
 use crate::rollout::state::recorded::RolloutState;
+use crate::text::some_of;
 
 /// The decision that is due.
 ///
@@ -80,12 +81,22 @@ pub(crate) fn rollback(agent: &AgentContext<'_>, state: &RolloutState) -> Option
     let detail = Some(rejected.detail.clone()).filter(|detail| !detail.is_empty());
     let mut decision = about_candidate(agent, Some(&rejected.rollout), outcome, &rejected.candidate, detail);
     // Evidence that arrives late thus makes a new decision, which is not blocked.
-    let commit = state.deployed_commit();
-    decision.step_log.extend(commit.map(|commit| format!("The version came with commit {}.", commit.short())));
+    decision.step_log.extend(origin_note(state));
     if agent.is_in_git() {
         decision.step_log.extend(rejected.accept_hint(&agent.key).map(|hint| format!("Next: {hint}.")));
     }
     Some(Decision { metrics: rejected.metrics.clone(), ..decision })
+}
+
+/// The stored timelines of agents with canaries have only the newest commit.
+fn origin_note(state: &RolloutState) -> Option<String> {
+    let newest = state.deployed_commit()?;
+    let commits = state.deployed_commits();
+    Some(if state.is_in_place() && commits.len() > 1 {
+        format!("The version came with the commits {}.", some_of(commits.iter().map(CommitSha::short)))
+    } else {
+        format!("The version came with commit {}.", newest.short())
+    })
 }
 
 /// A decision about a candidate, with what the commit message says about its rollout.

@@ -167,6 +167,11 @@ impl RolloutState {
         self.followed.as_ref()?.commit()
     }
 
+    /// See [`DeployedVersion::commits`].
+    pub(crate) fn deployed_commits(&self) -> &[CommitSha] {
+        self.followed.as_ref().and_then(|record| record.version.as_ref()).map_or(&[], |version| &version.commits)
+    }
+
     /// Whether git has undone the version that the Deployment still has.
     pub(crate) fn has_undeployed_revert(&self) -> bool {
         self.followed.as_deref().is_some_and(DeployRecord::is_reverted)

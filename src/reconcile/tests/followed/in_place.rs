@@ -259,6 +259,8 @@ fn a_release_of_several_commits_is_not_attributed_to_the_last_one() {
     app.report(&innocent, 0);
     app.restart(40);
     app.test.assert_result(&innocent, "\" and 1 earlier commit (analysis failed)");
+    let body = app.host.requests()[0].text.body.clone();
+    assert!(body.contains(&format!("came with the commits {}, {}.", innocent.short(), bad.short())), "{body}");
 
     let restore_prompt = |live: &mut Object| live.set(&["data", "PROMPT"], "brief");
     app.test.cluster.edit("helm", &key(Kind::CONFIG_MAP, "prompt"), restore_prompt).unwrap();
