@@ -139,7 +139,10 @@ async fn examine(
             None => missing(server, &needed).await,
         };
         match missing {
-            Ok(missing) => {
+            Ok(mut missing) => {
+                if agents.is_empty() {
+                    checks.extend(rights::excuse_workloads(&mut needed, &mut missing));
+                }
                 checks.extend(rights::judge(tenant.as_deref().unwrap_or(&user), needed.len(), &missing));
             }
             // Serin may not impersonate the tenant. The check of its own rights reports that.

@@ -224,6 +224,22 @@ pub(super) fn judge(user: &str, needed: usize, missing: &BTreeSet<AccessRight>) 
     checks
 }
 
+/// Before the first agent, only the lack of all these rights shows that it is on purpose.
+pub(super) fn excuse_workloads(
+    needed: &mut BTreeSet<AccessRight>,
+    missing: &mut BTreeSet<AccessRight>,
+) -> Option<DoctorCheck> {
+    let writes = BTreeSet::from_iter(needed.iter().filter(|right| writes_workload(right)).cloned());
+    let others_are_granted = missing.difference(&writes).all(|right| effect_if_optional(right).is_some());
+    if writes.is_empty() || !writes.is_subset(missing) || !others_are_granted {
+        return None;
+    }
+    needed.retain(|right| !writes.contains(right));
+    missing.retain(|right| !writes.contains(right));
+    let message = "Serin may not write workloads, so it can only test apps in place";
+    Some(DoctorCheck::unknown("permissions", message, "for canaries, set the Helm value `rbac.writeWorkloads: true`"))
+}
+
 /// Whether the Helm value `rbac.writeWorkloads` grants this right.
 pub(super) fn writes_workload(right: &AccessRight) -> bool {
     let resources = [
@@ -280,4 +296,33 @@ fn grant(rights: &[&AccessRight]) -> (String, Vec<String>) {
         short.push(format!("{verbs} {resources}{name}"));
     }
     (rules.join("\n"), short)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn rights(names: &[&str]) -> BTreeSet<AccessRight> {
+        let right = |name: &&str| {
+            let (verb, resource) = name.split_once(' ').unwrap();
+            AccessRight {
+                namespace: None,
+                group: String::new(),
+                resource: resource.into(),
+                name: None,
+                verb: verb.into(),
+            }
+        };
+        names.iter().map(right).collect()
+    }
+
+    #[test]
+    fn only_a_role_without_any_write_to_workloads_is_excused() {
+        let all = ["get services", "patch services", "patch serviceaccounts", "patch configmaps"];
+        for (lacking, is_excused) in [(&all[1..3], true), (&all[1..2], false), (&all[1..], false), (&[], false)] {
+            let mut missing = rights(lacking);
+            assert_eq!(excuse_workloads(&mut rights(&all), &mut missing).is_some(), is_excused, "{lacking:?}");
+            assert_eq!(missing, if is_excused { rights(&[]) } else { rights(lacking) });
+        }
+    }
 }
