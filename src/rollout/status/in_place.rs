@@ -21,8 +21,11 @@ const SCOPE: &str = "users get each release first; Serin then tests it, and only
 
 /// The replicas of the agent's workload, or of stable during a switch from canaries.
 pub(super) fn counts(agent: &AgentContext<'_>) -> Option<Deployment> {
-    let own = || agent.world.other_tool.as_ref()?.deployment.as_ref().map(Deployment::read);
-    agent.stable_deployment.clone().or_else(own)
+    agent.stable_deployment.clone().or_else(|| own_counts(agent))
+}
+
+fn own_counts(agent: &AgentContext<'_>) -> Option<Deployment> {
+    agent.world.other_tool.as_ref()?.deployment.as_ref().map(Deployment::read)
 }
 
 /// After `helm rollback`, the app is good again, and git is not.
@@ -104,7 +107,9 @@ fn rejection<'a>(agent: &AgentContext<'_>, state: &'a RolloutState) -> Option<&'
 }
 
 fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<(Reason, String)> {
-    if let Some(why) = leave::why_canaries_stay(agent.world) {
+    // Pods that are on their way need no person. The release check reports them at the deadline.
+    let is_starting = own_counts(agent).is_some_and(|own| own.lacks_pods());
+    if !is_starting && let Some(why) = leave::why_canaries_stay(agent.world) {
         return Some((Reason::NotTested, why));
     }
     if rejection(agent, state).is_none() {

@@ -182,7 +182,11 @@ fn an_app_moves_to_canaries_and_back_and_always_has_a_pod() {
     app.test.run_for(300);
     app.test.assert_status(Degraded, "Serin's pods keep serving until Deployment agent has ready pods");
     assert_eq!(app.test.serving(), [1, 1]);
-    app.release("replicas: 0", "replicas: 1", 30);
+    app.test.add_pod_fault("bot:2.0", json!({"startsIn": 70}));
+    app.release("replicas: 0", "replicas: 1", 65);
+    app.assert(Progressing, "Unknown", "waiting for the pods of Deployment/agent");
+    assert_eq!(app.test.pods_of("agent-stable"), "1 bot:1.0 brief");
+    app.test.run_for(30);
     app.assert(Healthy, "True", "");
     assert_eq!(app.test.versions(), ["none", "none"]);
 }
