@@ -18,7 +18,7 @@ use crate::ids::{CommitSha, Digest};
 use crate::manifest::workload::followed::rejoin;
 use crate::object::Object;
 use crate::rollout::state::candidates::RejectedCandidate;
-use crate::rollout::state::followed::{DeployRecord, DeployedVersion, LastChanges, RevertProgress};
+use crate::rollout::state::followed::{DeployRecord, DeployedVersion, LastChanges, RevertProgress, StableCommits};
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::replaced::{ChangedTests, ReplacedRelease};
 
@@ -359,8 +359,18 @@ impl FollowInput<'_> {
             is_in_place: self.before.is_in_place,
             version: Some(version),
             changes: self.changes(),
-            stable: self.before.stable.clone(),
+            stable: self.stable_commits(),
         }
+    }
+
+    /// After a rollback outside git, the tool still names the commit that it has taken back. In
+    /// place, that commit needs a revert if it is deployed again, so it must not count as good.
+    fn stable_commits(&self) -> StableCommits {
+        let mut stable = self.before.stable.clone();
+        if self.before.is_in_place {
+            stable.applied.take_if(|commit| self.before.is_rolled_back(commit));
+        }
+        stable
     }
 
     /// The record for a `version` that stable has, so that earlier commits are not blamed.

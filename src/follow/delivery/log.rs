@@ -14,6 +14,9 @@ pub(super) fn updated(seen: &FollowInput<'_>, record: &DeployRecord) -> Vec<Trac
                 change.state = end.clone();
             }
         }
+        if record.is_in_place {
+            mark_redeployed(&mut log, record);
+        }
         mark_deployed(&mut log, record);
     }
     // An upgrade adds nothing to the state of an agent at rest.
@@ -30,6 +33,18 @@ fn end_of_previous_version(seen: &FollowInput<'_>, record: &DeployRecord) -> Opt
     } else {
         ChangeState::Replaced
     })
+}
+
+/// A version in place is tested again if it returns, so its commits lose their verdict.
+fn mark_redeployed(log: &mut [TrackedChange], record: &DeployRecord) {
+    for change in log {
+        match &change.state {
+            ChangeState::RolledBack { version } if record.digest() == Some(version) => {
+                change.state = ChangeState::Deployed;
+            }
+            _ => break,
+        }
+    }
 }
 
 /// The tool can skip a commit, and deploy it as a part of a later one. A return to stable says

@@ -137,6 +137,11 @@ impl DeployRecord {
         self.is_made_by(change) || self.changes.applied.as_ref() == Some(change)
     }
 
+    pub(crate) fn is_rolled_back(&self, change: &CommitSha) -> bool {
+        let logged = self.delivery.log.iter().find(|logged| logged.commit == *change);
+        logged.is_some_and(|logged| matches!(logged.state, ChangeState::RolledBack { .. }))
+    }
+
     /// What Serin waits for until it counts a change as deployed.
     pub(crate) fn awaited_evidence(&self) -> String {
         let why = self.changes.unconfirmed.as_ref().map(|why| format!(": {why}"));

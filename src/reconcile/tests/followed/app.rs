@@ -124,6 +124,12 @@ impl AppTest {
         self.patch(&json!({"metadata": {"annotations": {REVISION_ANNOTATION: commit}}}), seconds);
     }
 
+    /// As a rollback outside git does.
+    pub(super) fn restore_prompt(&self) {
+        let restore = |live: &mut Object| live.set(&["data", "PROMPT"], "brief");
+        self.test.cluster.edit("helm", &key(Kind::CONFIG_MAP, "prompt"), restore).unwrap();
+    }
+
     pub(super) fn tip(&self) -> CommitSha {
         self.test.repository.tip(&self.test.branch).unwrap()
     }

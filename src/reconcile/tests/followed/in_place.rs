@@ -266,8 +266,7 @@ fn a_release_of_several_commits_is_not_attributed_to_the_last_one() {
     let body = app.host.requests()[0].text.body.clone();
     assert!(body.contains(&format!("came with the commits {}, {}.", innocent.short(), bad.short())), "{body}");
 
-    let restore_prompt = |live: &mut Object| live.set(&["data", "PROMPT"], "brief");
-    app.test.cluster.edit("helm", &key(Kind::CONFIG_MAP, "prompt"), restore_prompt).unwrap();
+    app.restore_prompt();
     app.patch(&json!({"spec": good}), 0);
     app.restart(40);
     app.assert(Healthy, "True", &format!("commits {}, {} are not reverted", innocent.short(), bad.short()));
@@ -330,4 +329,32 @@ fn a_verdict_from_before_a_retry_is_no_result() {
     app.test.steer("retry", "/status/lastResult/rollout");
     app.test.run_looking(30, |test| assert!(!test.result_of(&commit).starts_with("Failed")));
     app.test.assert_result(&commit, "Live(");
+}
+
+#[test]
+fn a_release_that_returns_after_a_rollback_outside_git_gets_a_verdict_and_a_revert_again() {
+    let mut app = AppTest::in_place("Deployment");
+    let first = app.tip();
+    app.report(&first, 20);
+    let good = app.test.live(Kind::DEPLOYMENT, "agent").unwrap().spec().clone();
+    let bad = app.release("1.0 # by", "rude # by", 0);
+    let innocent = app.release("brief", "kind", 0);
+    app.report(&innocent, 0);
+    app.restart(40);
+
+    // The tool still names the rejected commit.
+    app.restore_prompt();
+    app.patch(&json!({"spec": good}), 0);
+    app.restart(40);
+    app.assert(Healthy, "True", "not reverted");
+
+    app.test.add_pod_fault("bot:rude", json!({"startsIn": 20}));
+    app.deploy(0);
+    app.restart(15);
+    app.test.assert_result(&innocent, "Pending(");
+    app.test.assert_result(&bad, "Pending(");
+    app.test.run_for(60);
+    app.test.assert_result(&innocent, "waiting for a person to review");
+    let states = Vec::from_iter(app.host.requests().iter().map(|it| format!("{:?}", it.request.state)));
+    assert_eq!(states, ["Closed", "Open"]);
 }
