@@ -88,7 +88,12 @@ impl AppWorkload {
         let revision = self.current_revision(&pods);
         let (new, old): (Vec<_>, Vec<_>) = pods.iter().partition(|pod| self.revision_of(pod) == revision);
         if let Some(pod) = new.iter().find(|pod| has_broken_container(pod.object)) {
-            return UpdateProgress::Failing { why: self.failure_of(pod), since: created(pod.object) };
+            let mut why = self.failure_of(pod);
+            if self.object.is_of(&STATEFUL_SET) && self.object.spec()["podManagementPolicy"] != "Parallel" {
+                let delete = delete_command(pod);
+                why = format!("{why}; if that pod stays unready after you deploy a revert or a fix, run `{delete}`");
+            }
+            return UpdateProgress::Failing { why, since: created(pod.object) };
         }
         if let Some(obstacle) = self.obstacle(&old) {
             return obstacle;
@@ -156,18 +161,18 @@ impl AppWorkload {
         if !self.object.is_of(&STATEFUL_SET) {
             return None;
         }
-        let delete = |pod: &Pod<'_>| format!("kubectl -n {} delete pod {}", pod.object.namespace(), pod.object.name());
         let first = old.first()?;
         let strategy = &self.object.spec()["updateStrategy"];
         if strategy["type"] == "OnDelete" {
-            let why = format!("has the update strategy OnDelete, and an outdated pod; run `{}`", delete(first));
+            let why = format!("has the update strategy OnDelete, and an outdated pod; run `{}`", delete_command(first));
             return Some(UpdateProgress::Held(why));
         }
         if strategy["rollingUpdate"]["partition"].as_u64() > Some(0) {
             return Some(UpdateProgress::Held("has a partition, and outdated pods; set the partition to 0".to_owned()));
         }
         let unready = old.iter().find(|pod| pod.state != PodState::Ready)?;
-        let why = format!("does not replace its unready pod {}; run `{}`", unready.object.name(), delete(unready));
+        let why =
+            format!("does not replace its unready pod {}; run `{}`", unready.object.name(), delete_command(unready));
         Some(UpdateProgress::Stuck(why))
     }
 
@@ -182,6 +187,10 @@ impl AppWorkload {
         let reason = why_failing(pod.object).and_then(|state| state["reason"].as_str()).unwrap_or_default();
         format!("cannot start a container: {reason} (see `kubectl describe pod {place}`)")
     }
+}
+
+fn delete_command(pod: &Pod<'_>) -> String {
+    format!("kubectl -n {} delete pod {}", pod.object.namespace(), pod.object.name())
 }
 
 /// Whether a container of a `pod` has run since before a `change`. A node's clock can be behind, so

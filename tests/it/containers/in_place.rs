@@ -87,7 +87,7 @@ async fn a_stateful_set_gets_verdicts_without_a_push_or_a_permission_to_write_it
         .await;
     app.edit(VALUES, "9.9.9", "1.0.0");
     app.release("Offer a voucher.", "Refunds take 5 days.");
-    app.verdict(1, "delete pod assistant-0");
+    app.verdict(1, "does not replace its unready pod assistant-0; run `kubectl");
     site.kubectl(&["delete", "pod", "assistant-0"]);
     app.verdict(0, "users get");
 

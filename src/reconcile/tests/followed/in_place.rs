@@ -145,6 +145,7 @@ fn only_pods_that_definitely_fail_get_a_pull_request() {
     app.test.add_pod_fault("typo", json!({"waits": "ImagePullBackOff"}));
     let commit = app.release("bad", "typo", 150);
     app.test.assert_result(&commit, "StatefulSet/agent cannot pull the image bot:typo");
+    app.test.assert_result(&commit, "or a fix, run `kubectl -n prod delete pod agent-");
     assert_eq!(app.host.requests().len(), 1);
 }
 
