@@ -177,7 +177,8 @@ impl AgentView {
         let mut view = convert!(self into view::AgentView {
             health, next, pods, unready_pods, steps, decisions, has_history;
             metrics: self.metrics.iter().map(MetricHistory::to_successor).collect(),
-            status: self.status.to_successor(), pause_ends_at: None, names: std::collections::BTreeMap::new()
+            status: self.status.to_successor(), pause_ends_at: None, names: std::collections::BTreeMap::new(),
+            ready_pods: crate::rollout::state::release_check::ReadyPods::default()
         });
         change(&mut view);
         *self = Self::of(&view);

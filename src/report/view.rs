@@ -24,6 +24,7 @@ use crate::report::{AgentHealth, LastOutcome, RolloutOutcome, RolloutStatus, old
 use crate::rollout::state::active::{ActiveRollout, Phase};
 use crate::rollout::state::background::BackgroundProgress;
 use crate::rollout::state::recorded::RolloutState;
+use crate::rollout::state::release_check::ReadyPods;
 use crate::rollout::status::BEING_DELETED;
 use crate::rollout::status::report::RolloutReport;
 use crate::rollout::status::waits_for::WaitsFor;
@@ -52,6 +53,9 @@ pub(crate) struct AgentView {
     /// The numbers of pods. Only the cluster has them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) pods: Option<AgentPods>,
+    /// In place, which of them run the release. Only the cluster has them.
+    #[serde(skip)]
+    pub(crate) ready_pods: ReadyPods,
     /// The pods that are not ready. Only read for a single agent.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) unready_pods: Vec<UnreadyPod>,
@@ -167,7 +171,8 @@ impl AgentView {
         let mut view = Self { next, pause_ends_at, metrics, ..Self::of(AgentStatus::new(agent, &report)) };
         view.add_deployments(stable, candidate);
         if is_in_place(agent) {
-            view.pods = Some(AgentPods::in_place(agent, report.state.ready_pods_in_place().unwrap_or_default()));
+            view.ready_pods = report.state.ready_pods_in_place().unwrap_or_default();
+            view.pods = Some(AgentPods::in_place(agent, view.ready_pods));
         }
         let observed = agent.integer("/status/observedGeneration").unwrap_or(0);
         if agent.is_terminating() {
@@ -192,6 +197,7 @@ impl AgentView {
             next: None,
             pause_ends_at: None,
             pods: None,
+            ready_pods: ReadyPods::default(),
             unready_pods: Vec::new(),
             steps: status.rollout.as_ref().map(|rollout| steps(rollout, status.phase)).unwrap_or_default(),
             metrics: Vec::new(),

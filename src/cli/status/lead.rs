@@ -12,7 +12,7 @@ use crate::rollout::PhaseName;
 use crate::rollout::state::candidates::RejectedCandidate;
 use crate::rollout::state::followed::DeployRecord;
 use crate::rollout::status::details::RevertState;
-use crate::text::{one_line, without_controls};
+use crate::text::{counted, one_line, without_controls};
 
 pub(super) fn lead(view: &AgentView, now: Timestamp) -> Vec<[String; 2]> {
     let status = &view.status;
@@ -49,6 +49,11 @@ pub(super) fn lead(view: &AgentView, now: Timestamp) -> Vec<[String; 2]> {
 /// Which pods get the requests of users. `None`: the message says why none may answer them.
 fn traffic(view: &AgentView) -> Option<String> {
     let status = &view.status;
+    let ready = view.ready_pods;
+    if ready.outdated > 0 {
+        let earlier = counted(ready.outdated, "pod");
+        return Some(format!("{earlier} from before the release, and {} with it", counted(ready.updated, "pod")));
+    }
     if status.stable_version.is_none() || status.has_outage() || view.pods.is_some_and(|pods| pods.total().ready == 0) {
         return None;
     }

@@ -126,6 +126,20 @@ fn ready_pods_that_are_not_available_yet_are_shown() {
 }
 
 #[test]
+fn in_place_the_pods_from_before_a_release_are_shown() {
+    let at = "2026-01-02T10:00:00Z";
+    let test = json!({"at": at, "attempts": 0, "inputs": "", "result": {"state": "pending"}, "version": "1.1.0"});
+    let mut state = state();
+    state["followed"] = json!({"inPlace": true});
+    state["pods"] = json!({"releaseCheck": {"since": at, "test": test, "readyPods": {"updated": 1, "outdated": 3}}});
+    let mut agent = rolling_out();
+    Arc::make_mut(&mut agent).set(&["spec", "workloadRef", "follow", "inPlace"], true);
+    let page = render_page(&AgentView::of_cluster(&agent, &objects(&state, &[]), now()), now());
+    assert!(page.contains("3 pods from before the release, and 1 pod with it\n"), "{page}");
+    assert!(page.contains("100% desired, 25% delivered"), "{page}");
+}
+
+#[test]
 fn a_pending_abort_of_this_rollout_replaces_the_next_step() {
     for (rollout, is_aborted) in [("support-3", true), ("support-2", false)] {
         let mut agent = rolling_out();

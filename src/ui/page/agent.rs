@@ -241,7 +241,10 @@ fn rests_after_rollback(view: &AgentView, outlook: &AgentOutlook) -> bool {
         && view.status.rollout.is_none()
         && view.status.deploy_record().is_some_and(DeployRecord::is_reverted);
     (outlook.then.is_none() || awaits_revert)
-        && view.status.last_outcome.as_ref().is_some_and(|last| last.outcome == RolloutOutcome::RolledBack)
+        && view.status.last_outcome.as_ref().is_some_and(|last| {
+            let is_replaced = view.status.is_in_place() && !view.status.has_only_rejected(last.reason.as_deref());
+            last.outcome == RolloutOutcome::RolledBack && !is_replaced
+        })
 }
 
 /// The look of the first line.

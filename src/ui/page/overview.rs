@@ -86,6 +86,7 @@ impl ListedAgent {
             let result = status.state.as_ref().and_then(|state| state.last_result.as_ref());
             history.end(last.outcome, last.at);
             history.cause = status.last_rejection().map(|rejected| rejected.cause().to_owned());
+            history.in_place = status.has_only_rejected(last.reason.as_deref());
             history.reason.clone_from(&last.reason);
             history.detail = result.map(|it| it.detail.clone()).filter(|_| last.outcome == RolloutOutcome::RolledBack);
         }

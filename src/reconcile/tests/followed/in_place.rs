@@ -6,6 +6,7 @@ use super::app::{APP, AppTest, CHECK, TESTS, in_place, tests_for, with_canaries}
 use super::wording::view;
 use super::*;
 use crate::api::workload::followed_deployment;
+use crate::ui::page::ListedAgent;
 
 #[test]
 fn a_bad_release_gets_a_pull_request_that_only_a_person_merges() {
@@ -26,6 +27,8 @@ fn a_bad_release_gets_a_pull_request_that_only_a_person_merges() {
         app.test.assert_result(&bad, "Failed(\"rejected image bot:rude");
         app.test.assert_result(&bad, "is broken");
         assert!(!app.test.published("prod/agent/status.yaml").contains("rolled back"));
+        let on_page = ListedAgent::new(view(&app.test), None);
+        assert!(on_page.rollout(on_page.latest_rollout().unwrap(), None).unwrap().in_place);
         let body = app.host.requests()[0].text.body.clone();
         assert!(body.contains("may have migrated data") && !body.contains("cannot tell"), "{body}");
         app.host.approve(1);
