@@ -368,7 +368,7 @@ impl FollowInput<'_> {
     fn stable_commits(&self) -> StableCommits {
         let mut stable = self.before.stable.clone();
         if self.before.is_in_place {
-            stable.applied.take_if(|commit| self.before.is_rolled_back(commit));
+            stable.applied.take_if(|commit| self.before.rolled_back_version(commit).is_some());
         }
         stable
     }

@@ -56,7 +56,20 @@ impl RevertScope<'_> {
         } else {
             return None;
         };
-        let commits = some_of(choice.into_iter().map(CommitSha::short));
-        Some(format!("no test tells the commits {commits} apart, so choose which of them to revert"))
+        let commits = some_of(choice.iter().map(|commit| commit.short()));
+        let failed = Vec::from_iter(choice.iter().filter(|commit| self.has_failed_earlier(commit)));
+        if failed.is_empty() || failed.len() == choice.len() {
+            return Some(format!("no test tells the commits {commits} apart, so choose which of them to revert"));
+        }
+        let failed = some_of(failed.iter().map(|commit| commit.short()));
+        Some(format!(
+            "the release of {failed} has already failed by itself, so you may not need to revert all of {commits}"
+        ))
+    }
+
+    /// Whether a `commit` has been part of another release that has failed a step.
+    fn has_failed_earlier(&self, commit: &CommitSha) -> bool {
+        let version = self.record.rolled_back_version(commit).filter(|version| Some(*version) != self.record.digest());
+        version.and_then(|version| self.state.rejection(version)).is_some_and(|rejected| rejected.failed_step.is_some())
     }
 }

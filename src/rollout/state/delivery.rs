@@ -137,9 +137,11 @@ impl DeployRecord {
         self.is_made_by(change) || self.changes.applied.as_ref() == Some(change)
     }
 
-    pub(crate) fn is_rolled_back(&self, change: &CommitSha) -> bool {
-        let logged = self.delivery.log.iter().find(|logged| logged.commit == *change);
-        logged.is_some_and(|logged| matches!(logged.state, ChangeState::RolledBack { .. }))
+    /// The version with which a `change` was rejected or withdrawn.
+    pub(crate) fn rolled_back_version(&self, change: &CommitSha) -> Option<&Digest> {
+        let logged = self.delivery.log.iter().find(|logged| logged.commit == *change)?;
+        let ChangeState::RolledBack { version } = &logged.state else { return None };
+        Some(version)
     }
 
     /// What Serin waits for until it counts a change as deployed.

@@ -362,3 +362,14 @@ fn a_release_that_returns_after_a_rollback_outside_git_gets_a_verdict_and_a_reve
     let states = Vec::from_iter(app.host.requests().iter().map(|it| format!("{:?}", it.request.state)));
     assert_eq!(states, ["Closed", "Open"]);
 }
+
+#[test]
+fn a_push_on_top_of_a_rejected_release_does_not_hide_which_commit_has_failed() {
+    let mut app = AppTest::in_place("Deployment");
+    let bad = app.release("1.0 # by", "rude # by", 0);
+    app.report(&bad, 30);
+    let innocent = app.release("brief", "kind", 0);
+    app.report(&innocent, 0);
+    app.restart(60);
+    app.assert(Degraded, "False", &format!("the release of {} has already failed by itself", bad.short()));
+}

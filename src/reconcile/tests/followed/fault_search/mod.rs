@@ -156,7 +156,12 @@ impl Run {
     fn revert_by_hand(&mut self) -> Result<(), String> {
         let (message, [stable, _]) = self.with(|test| (test.message(), test.versions()));
         let is_too_old = self.edits > 20 && message.contains("revert the right one of these suspects");
-        let choices = ["no test tells the commits", "which was rejected too", "no longer has its pod template"];
+        let choices = [
+            "no test tells the commits",
+            "has already failed by itself",
+            "which was rejected too",
+            "no longer has its pod template",
+        ];
         if !is_too_old && !choices.iter().any(|choice| message.contains(choice)) {
             return Ok(());
         }
