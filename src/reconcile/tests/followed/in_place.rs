@@ -352,9 +352,10 @@ fn a_release_that_returns_after_a_rollback_outside_git_gets_a_verdict_and_a_reve
     app.restart(40);
     app.assert(Healthy, "True", "not reverted");
 
-    app.test.add_pod_fault("bot:rude", json!({"startsIn": 20}));
+    app.test.add_pod_fault("bot:rude", json!({"startsIn": 50}));
     app.deploy(0);
-    app.restart(15);
+    app.restart(40);
+    assert_eq!(format!("{:?}", app.host.requests()[0].request.state), "Open");
     app.test.assert_result(&innocent, "Pending(");
     app.test.assert_result(&bad, "Pending(");
     app.test.run_for(60);
