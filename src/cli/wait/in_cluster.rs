@@ -12,6 +12,7 @@ use tokio::time::Instant;
 use super::named_commit::{NamedCommit, unfetched_commit_note};
 use super::siblings::{REPORTING_TIME, unobserved_sibling};
 use super::{WaitArgs, not_found};
+use crate::api::conditions::{ConditionType, Reason};
 use crate::api::workload::{TESTED_KINDS, checks_release, followed_deployment};
 use crate::cli::common::connect::{cluster_failure, with_cluster_timeout};
 use crate::cli::common::daemons::SerinStates;
@@ -48,7 +49,7 @@ pub(super) fn run(
         let wait = ReleaseWait::new(awaited_release(&agent, &seen, args, commit.as_ref())?);
         let mut poller =
             VerdictPoller { agent: &agent, wait, commit: commit.as_ref(), change: None, trusts_at: started };
-        if commit.is_none() && seen.agent.as_deref().is_some_and(checks_release) {
+        if seen.agent.as_deref().is_some_and(|live| commit.is_none() && checks_release(live) || awaits_person(live)) {
             poller.trusts_at += REPORTING_TIME;
         }
         let mut shown = String::new();
@@ -197,6 +198,13 @@ async fn read(agent: &SwitchedAgent) -> Result<LiveRelease, Failure> {
     let release =
         with_cluster_timeout(async { release_id(&agent.server, &workload).await.map_err(cluster_failure) }).await?;
     Ok(LiveRelease { workload, release, agent: live })
+}
+
+/// Whether the tests wait for an action that changes no release, such as the deletion of a pod.
+/// The caller may just have taken it.
+fn awaits_person(agent: &Object) -> bool {
+    let guarded = agent.condition(&ConditionType::Guarded.to_string());
+    guarded.is_some_and(|condition| condition["reason"] == *Reason::NotTested.to_string())
 }
 
 /// Why Serin has refused an agent in git. `None` also if the user may not read Serin's state.

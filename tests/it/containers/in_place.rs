@@ -87,15 +87,17 @@ async fn a_stateful_set_gets_verdicts_without_a_push_or_a_permission_to_write_it
         .await;
     app.edit(VALUES, "9.9.9", "1.0.0");
     app.release("Offer a voucher.", "Refunds take 5 days.");
-    app.verdict(1, "does not replace its unready pod assistant-0; run `kubectl");
+    let revision = format!("serin.dev/revision={}", site.clone.git(&["rev-parse", "HEAD"]).trim());
+    site.kubectl(&["annotate", "statefulset", AGENT, &revision]);
+    app.verdict(1, "does not replace its unready pod assistant-0");
     site.kubectl(&["delete", "pod", "assistant-0"]);
-    app.verdict(0, "users get");
+    app.serin("wait assistant --in-cluster --commit=HEAD --timeout=5m CLUSTER", 0, "users get");
 
     // 3. A commit that changes no pod gets no verdict before Serin has fetched and tested it.
     site.clone.write(VALUES, &(site.clone.read(VALUES) + "# A comment.\n"));
     site.clone.git(&["commit", "--all", "--message=Add a comment"]);
     let revision = format!("serin.dev/revision={}", site.clone.git(&["rev-parse", "HEAD"]).trim());
-    site.kubectl(&["annotate", "statefulset", AGENT, &revision]);
+    site.kubectl(&["annotate", "--overwrite", "statefulset", AGENT, &revision]);
     app.serin("wait assistant --in-cluster --commit=HEAD --timeout=3s CLUSTER", 6, "waiting for Serin to find");
     site.clone.push_file("notes.txt", "later", "Add notes");
     app.serin("wait assistant --in-cluster --commit=HEAD~ --timeout=4m CLUSTER", 0, "users get");
