@@ -10,7 +10,7 @@ use crate::api::conditions::{ConditionType, Reason};
 use crate::api::workload::workload_kind;
 use crate::object::Object;
 use crate::rollout::input::context::AgentContext;
-use crate::rollout::input::deployed::VersionOrigin;
+use crate::rollout::input::deployed::{ToolObjects, VersionOrigin};
 use crate::rollout::input::git::{AgentOrigin, EditStage, GitView, ManifestStatus};
 use crate::rollout::input::serving::Substitute;
 use crate::rollout::input::version::{AgentVersion, UnresolvedReference};
@@ -191,6 +191,9 @@ pub(super) fn conditions(
         Condition::is_false(ConditionType::Ready, Reason::ProgressDeadlineExceeded, message)
     } else if had_ready_pods(&agent.world.agent) {
         Condition::is_false(ConditionType::Ready, Reason::PodsFailing, "no pod is ready any more")
+    } else if agent.world.other_tool.as_ref().is_some_and(ToolObjects::has_pods) {
+        let message = "no pod is ready yet, except those of your Deployment";
+        Condition::is_false(ConditionType::Ready, Reason::RuntimeNotReady, message)
     } else {
         Condition::is_false(ConditionType::Ready, Reason::RuntimeNotReady, "no pod is ready")
     });

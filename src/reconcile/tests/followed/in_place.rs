@@ -177,7 +177,10 @@ fn a_lost_state_does_not_pass_the_rejected_version() {
 #[test]
 fn an_app_moves_to_canaries_and_back_and_always_has_a_pod() {
     let mut app = AppTest::in_place("Deployment");
+    app.test.add_pod_fault("bot:1.0", json!({"startsIn": 80}));
     app.test.push_files(&[(AGENT, with_canaries())]);
+    assert_eq!(app.test.condition("Ready").unwrap()["message"], "no pod is ready yet, except those of your Deployment");
+    app.test.run_for(40);
     assert_eq!(app.test.serving(), [1, 0]);
     app.release("replicas: 1", "replicas: 0", 30);
     app.assert(Healthy, "True", "");
