@@ -191,15 +191,14 @@ impl Twins {
         }
     }
 
-    /// Ends the container of each app, and waits until the kubelet has noticed that.
+    /// Ends the container of each app, and waits for its restart. The pod may never get a `lastState`,
+    /// because the kubelet's garbage collection can remove the ended container first.
     pub(super) async fn crash(&self) {
         let crash = async |app: &App, namespace: &Namespace| {
             self.site.outside.send_to(&app.address(), "/crash", &json!({})).await;
-            let has_ended = || async {
-                let pods = namespace.list("pods").await;
-                pods.iter().any(|pod| pod["status"]["containerStatuses"][0]["lastState"]["terminated"].is_object())
-            };
-            self.site.until("the container has ended", has_ended).await;
+            let is_restarted = |pod: &Value| pod["status"]["containerStatuses"][0]["restartCount"].as_u64() > Some(0);
+            let has_restarted = || async { namespace.list("pods").await.iter().any(is_restarted) };
+            self.site.until("the container has restarted", has_restarted).await;
         };
         tokio::join!(crash(&self.plain, &self.plain_namespace), crash(&self.guarded, &self.site));
     }
