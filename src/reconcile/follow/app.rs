@@ -58,12 +58,20 @@ impl Controller {
     pub(crate) async fn agents_beside(&self, changed: &ObjectKey) -> Vec<AgentKey> {
         if !self.agents.workloads.has(&changed.kind, &changed.namespace)
             || self.reference_index.has(&AgentKey::new(&changed.namespace, &changed.name))
+            || self.has_agent_in_git(changed)
         {
             return Vec::new();
         }
         let Ok(Some(workload)) = foreign(&*self.cluster, changed).await else { return Vec::new() };
         let parts = SharedPart::all_of(&workload).into_iter();
         parts.flat_map(|part| self.reference_index.to(&Referent::Siblings(changed.namespace.clone(), part))).collect()
+    }
+
+    /// Serin creates new agents one by one. Meanwhile, their workloads must not become siblings of
+    /// all the others.
+    fn has_agent_in_git(&self, workload: &ObjectKey) -> bool {
+        let agent = AgentKey::new(&workload.namespace, &workload.name);
+        self.sources.iter().filter_map(|source| source.loaded()).any(|loaded| loaded.has_manifest(&agent))
     }
 
     /// Listing pods costs a request, so a release that has passed needs none.
@@ -86,6 +94,7 @@ impl Controller {
             }
         }
         keys.remove(&workload.key());
+        keys.retain(|key| !self.has_agent_in_git(key));
         if !keys.is_empty() {
             let agents = cluster.keys(&Kind::AGENT_RUNTIME, Some(&agent.namespace)).await?;
             let others = BTreeSet::from_iter(agents.iter().map(|key| &key.name).filter(|name| **name != agent.name));
