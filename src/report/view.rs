@@ -219,6 +219,14 @@ impl AgentView {
         })
     }
 
+    /// The pods of all versions. In place, that includes the ready ones from before the release.
+    pub(crate) fn total_pods(&self) -> Option<PodCounts> {
+        let pods = self.pods?;
+        let total = pods.total();
+        let outdated = if pods.candidate.is_some() { self.ready_pods.outdated } else { 0 };
+        Some(PodCounts { ready: total.ready + outdated, ..total })
+    }
+
     /// Adds the numbers of pods. Conditions only say whether any pod is ready.
     fn add_deployments(&mut self, stable: Option<&Deployment>, candidate: Option<&Deployment>) {
         let pods = AgentPods { stable: stable.map(PodCounts::from), candidate: candidate.map(PodCounts::from) };

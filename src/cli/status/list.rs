@@ -20,7 +20,7 @@ fn cells(view: &AgentView, now: Timestamp) -> [String; 10] {
     let status = &view.status;
     let rollout = status.rollout.as_ref();
     let or_dash = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
-    let ready = view.pods.map(|pods| format!("{}/{}", pods.total().ready, pods.total().wanted));
+    let ready = view.total_pods().map(|pods| format!("{}/{}", pods.ready, pods.wanted));
     let step = rollout.and_then(|rollout| Some(format!("{}/{}", rollout.step?, rollout.steps?)));
     // As in `kubectl get hpa`: the current value, and the desired one.
     let weight = rollout.map(|rollout| format!("{}%/{}%", rollout.delivered_weight, rollout.desired_weight));

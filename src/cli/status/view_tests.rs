@@ -134,9 +134,16 @@ fn in_place_the_pods_from_before_a_release_are_shown() {
     state["pods"] = json!({"releaseCheck": {"since": at, "test": test, "readyPods": {"updated": 1, "outdated": 3}}});
     let mut agent = rolling_out();
     Arc::make_mut(&mut agent).set(&["spec", "workloadRef", "follow", "inPlace"], true);
-    let page = render_page(&AgentView::of_cluster(&agent, &objects(&state, &[]), now()), now());
+    Arc::make_mut(&mut agent).set(&["status", "replicas"], json!({"desired": 4, "ready": 4, "available": 4}));
+    let synced = json!({"type": "Synced", "status": "False", "reason": "NotPromoted", "message": "not passed"});
+    Arc::make_mut(&mut agent).set(&["status", "conditions"], json!([synced]));
+    let view = AgentView::of_cluster(&agent, &objects(&state, &[]), now());
+    let page = render_page(&view, now());
     assert!(page.contains("3 pods from before the release, and 1 pod with it\n"), "{page}");
     assert!(page.contains("100% desired, 25% delivered"), "{page}");
+    assert_eq!(view.pods.unwrap().candidate.unwrap().ready, 1);
+    let list = render_list(&[view], true, now());
+    assert!(list.contains(" 4/4 "), "{list}");
 }
 
 #[test]
