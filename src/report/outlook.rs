@@ -24,6 +24,7 @@ impl AgentView {
     /// What the agent waits for.
     pub(crate) fn outlook(&self) -> AgentOutlook {
         let waits_for = self.awaited();
+        let runs_unproven = self.status.is_in_place() && self.pods.is_some_and(|pods| pods.candidate.is_some());
         let then = match (&self.next, self.current(), self.status.phase) {
             (Some(next), ..) => next.what.clone(),
             (None, None, PhaseName::Stepping | PhaseName::AwaitingPromotion) if self.status.is_in_place() => {
@@ -33,6 +34,7 @@ impl AgentView {
                 Some(next) => format!("step {}: {}", next.step, next.what),
                 None => "promotion".to_owned(),
             },
+            (None, None, PhaseName::Idle) if runs_unproven => "Serin tests the running release".to_owned(),
             (None, None, PhaseName::Idle) => "the agent runs as git says".to_owned(),
             (None, None, PhaseName::Stepping | PhaseName::AwaitingPromotion) => "rolling update of stable".to_owned(),
             (None, None, PhaseName::Promoting | PhaseName::RollingBack) => {

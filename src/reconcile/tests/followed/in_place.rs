@@ -365,6 +365,28 @@ fn a_release_that_returns_after_a_rollback_outside_git_gets_a_verdict_and_a_reve
     app.test.assert_result(&innocent, "waiting for a person to review");
     let states = Vec::from_iter(app.host.requests().iter().map(|it| format!("{:?}", it.request.state)));
     assert_eq!(states, ["Closed", "Open"]);
+    let texts = format!("{} {}", app.test.message(), app.host.requests()[1].text.body);
+    assert!(!texts.contains("failed by itself"), "{texts}");
+}
+
+#[test]
+fn a_rollback_to_a_reverted_release_does_not_claim_that_stable_runs() {
+    let mut app = AppTest::in_place("StatefulSet");
+    app.release("1.0 # by", "rude # by", 30);
+    let workload = followed_deployment(&app.test.live_agent().unwrap()).unwrap();
+    let bad = app.test.cluster.live(&workload).unwrap().spec().clone();
+    app.host.squash(1, "A Reviewer", None).unwrap();
+    app.test.fetch();
+    app.deploy(30);
+    app.assert(Healthy, "True", "");
+
+    app.patch(&json!({"spec": bad}), 0);
+    app.test.run_looking(60, |test| {
+        let status = format!("{:?}", test.live_agent().unwrap().at("/status"));
+        assert!(!status.contains("stable still runs") && !status.contains("the Deployment"), "{status}");
+    });
+    app.assert(Degraded, "False", "keeps the rejected release");
+    assert_eq!(view(&app.test).outlook().then.unwrap(), "Serin tests the running release");
 }
 
 #[test]
