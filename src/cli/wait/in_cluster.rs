@@ -30,6 +30,9 @@ use crate::text::one_line;
 
 const POLL: Duration = Duration::from_secs(1);
 
+/// Reading Serin's own state takes several requests, one of which lists ConfigMaps.
+const STATE_POLL: Duration = Duration::from_secs(5);
+
 /// How long a release must stay unapplied. Serin sees a new attempt of the tool only when it polls,
 /// and the hook of that attempt must not get the old result.
 const REFUSAL_TIME: Duration = Duration::from_secs(15);
@@ -49,9 +52,10 @@ pub(super) fn run(
         let wait = ReleaseWait::new(awaited_release(&agent, &seen, args, commit.as_ref())?);
         let mut poller =
             VerdictPoller { agent: &agent, wait, commit: commit.as_ref(), change: None, trusts_at: started };
-        if seen.agent.as_deref().is_some_and(|live| commit.is_none() && checks_release(live) || awaits_person(live)) {
+        if seen.agent.as_deref().is_some_and(|live| may_hide_change(live, commit.as_ref())) {
             poller.trusts_at += REPORTING_TIME;
         }
+        let mut refusal = AgentRefusal { why: None, next_read: started };
         let mut shown = String::new();
         let mut is_failing = false;
         let mut applied_at = started;
@@ -60,7 +64,7 @@ pub(super) fn run(
             // New settings can end this refusal, so the wait goes on.
             if seen.agent.is_none()
                 && let ChangeResult::Pending(text) = &mut result
-                && let Some(why) = why_not_created(&agent, &selection).await
+                && let Some(why) = refusal.current(&agent, &selection).await
             {
                 *text = format!("{text}: {why}");
             }
@@ -200,18 +204,31 @@ async fn read(agent: &SwitchedAgent) -> Result<LiveRelease, Failure> {
     Ok(LiveRelease { workload, release, agent: live })
 }
 
-/// Whether the tests wait for an action that changes no release, such as the deletion of a pod.
-/// The caller may just have taken it.
-fn awaits_person(agent: &Object) -> bool {
+/// Whether the caller may just have changed something that the status does not show yet: a new
+/// sibling, or a pod whose deletion the tests wait for.
+fn may_hide_change(agent: &Object, commit: Option<&NamedCommit>) -> bool {
     let guarded = agent.condition(&ConditionType::Guarded.to_string());
-    guarded.is_some_and(|condition| condition["reason"] == *Reason::NotTested.to_string())
+    let awaits_person = guarded.is_some_and(|condition| condition["reason"] == *Reason::NotTested.to_string());
+    let may_have_new_sibling = commit.is_none() && checks_release(agent);
+    awaits_person || may_have_new_sibling
 }
 
-/// Why Serin has refused an agent in git. `None` also if the user may not read Serin's state.
-async fn why_not_created(agent: &SwitchedAgent, selection: &Selection) -> Option<String> {
-    let serin = with_cluster_timeout(async { Ok(SerinStates::read(&agent.server, selection).await) }).await.ok()?;
-    let status = serin.missing_agents(&[]).into_iter().find(|status| status.agent == agent.key)?;
-    Some(status.message).filter(|message| !message.is_empty())
+/// Why Serin has refused an agent in git.
+struct AgentRefusal {
+    /// `None` also if the user may not read Serin's state.
+    why: Option<String>,
+    next_read: Instant,
+}
+
+impl AgentRefusal {
+    async fn current(&mut self, agent: &SwitchedAgent, selection: &Selection) -> Option<&str> {
+        if Instant::now() >= self.next_read {
+            let serin = with_cluster_timeout(async { Ok(SerinStates::read(&agent.server, selection).await) }).await;
+            self.why = serin.ok().and_then(|serin| serin.problem_of(&agent.key).map(str::to_owned));
+            self.next_read = Instant::now() + STATE_POLL;
+        }
+        self.why.as_deref()
+    }
 }
 
 /// The workload of an agent that does not exist yet.
