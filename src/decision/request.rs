@@ -76,11 +76,11 @@ impl RequestKey {
 
     /// The rollout, if the decision is a promotion.
     pub(crate) fn promotion(&self) -> Option<RolloutId> {
-        (self.outcome == Outcome::Promoted.as_str()).then(|| RolloutId::new(&self.id))
+        (self.outcome == Outcome::Promoted.as_str()).then(|| self.rollout())
     }
 
-    pub(crate) fn is_of(&self, rollout: &RolloutId) -> bool {
-        self.id == rollout.as_str()
+    pub(crate) fn rollout(&self) -> RolloutId {
+        RolloutId::new(&self.id)
     }
 
     pub(crate) fn is_rollback(&self) -> bool {

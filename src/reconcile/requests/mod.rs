@@ -232,9 +232,7 @@ impl<'a> RequestPass<'a> {
             Some(id) => {
                 report.state.active.is_some_and(|it| it.id == id && matches!(it.phase, Phase::AwaitingPromotion { .. }))
             }
-            // In place, the revert can end an outage while the next release has no verdict yet.
-            None if report.state.is_in_place() && report.state.active.is_some() => true,
-            None if report.state.unreverted_rejection().is_some_and(|rejected| key.is_of(&rejected.rollout)) => true,
+            None if report.state.needs_revert_in_place(&key.rollout()) => true,
             None => {
                 self.source.outbox.request_of(&key.agent).as_ref() == Some(key)
                     && !self.source.outbox.is_blocked(&key.agent)

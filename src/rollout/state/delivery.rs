@@ -14,7 +14,7 @@ use super::recorded::RolloutState;
 use crate::api::deploy_tool::ProblemState;
 use crate::api::names::REVISION_ANNOTATION;
 use crate::api::workload::ReleaseStamp;
-use crate::ids::{CommitSha, Digest};
+use crate::ids::{CommitSha, Digest, RolloutId};
 
 /// `status.followed.delivery` of an AgentRollout.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -177,8 +177,14 @@ impl RolloutState {
     pub(crate) fn unreverted_rejection(&self) -> Option<&RejectedCandidate> {
         let record = self.followed.as_ref().filter(|record| record.is_in_place)?;
         let last = record.change_log().into_iter().next()?;
-        let ChangeState::RolledBack { version } = &last.state else { return None };
-        self.rejection(version)
+        self.rejection(record.rolled_back_version(&last.commit)?)
+    }
+
+    /// Whether the prepared revert of a `rollout` can still help, although the workload has another
+    /// version. It can end an outage until that version has a verdict.
+    pub(crate) fn needs_revert_in_place(&self, rollout: &RolloutId) -> bool {
+        let awaits_verdict = self.is_in_place() && self.active.is_some();
+        awaits_verdict || self.unreverted_rejection().is_some_and(|rejected| rejected.rollout == *rollout)
     }
 
     pub(crate) fn delivery(&self) -> Option<&DeliveryRecord> {
