@@ -224,7 +224,8 @@ pub(super) fn judge(user: &str, needed: usize, missing: &BTreeSet<AccessRight>) 
     checks
 }
 
-/// Before the first agent, only the lack of all these rights shows that it is on purpose.
+/// Removes the rights to write workloads from both sets if Serin lacks exactly those, as with
+/// `rbac.writeWorkloads: false`. Returns a note about that.
 pub(super) fn excuse_workloads(
     needed: &mut BTreeSet<AccessRight>,
     missing: &mut BTreeSet<AccessRight>,

@@ -112,10 +112,10 @@ impl AppWorkload {
     }
 
     pub(crate) fn has_container_older_than(&self, change: Timestamp, now: Timestamp) -> bool {
-        self.live_pods(now).iter().any(|pod| has_run_since_before(pod, change))
+        self.live_pods(now).iter().any(|pod| started_before(pod, change))
     }
 
-    /// A pod is outdated if it has an earlier template, or has run since before `config_change`.
+    /// A pod is outdated if it has an earlier template, or a container that started before `config_change`.
     pub(crate) fn ready_pods(&self, config_change: Option<Timestamp>, now: Timestamp) -> ReadyPods {
         let pods = self.live_pods(now);
         let revision = self.current_revision(&pods);
@@ -123,7 +123,7 @@ impl AppWorkload {
         let mut ready = ReadyPods::default();
         for pod in pods.iter().filter(|pod| pod.state == PodState::Ready) {
             let has_template = is_observed && self.revision_of(pod) == revision;
-            if has_template && !config_change.is_some_and(|change| has_run_since_before(pod, change)) {
+            if has_template && !config_change.is_some_and(|change| started_before(pod, change)) {
                 ready.updated += 1;
             } else {
                 ready.outdated += 1;
@@ -193,9 +193,9 @@ fn delete_command(pod: &Pod<'_>) -> String {
     format!("kubectl -n {} delete pod {}", pod.object.namespace(), pod.object.name())
 }
 
-/// Whether a container of a `pod` has run since before a `change`. A node's clock can be behind, so
-/// the creation of the pod counts too.
-fn has_run_since_before(pod: &Pod<'_>, change: Timestamp) -> bool {
+/// Whether a running container of a `pod` started before a `change`. A node's clock can be behind, so
+/// the pod must be older than the change too.
+fn started_before(pod: &Pod<'_>, change: Timestamp) -> bool {
     let statuses = pod.object.at("/status/containerStatuses").and_then(|all| all.as_array());
     let mut starts = statuses.into_iter().flatten().filter_map(|status| time(&status["state"]["running"]["startedAt"]));
     created(pod.object) < change && starts.any(|start| start < change)
