@@ -184,6 +184,10 @@ impl Table {
 pub(crate) struct Process(PathBuf);
 
 impl Process {
+    const USER_TIME: usize = 11;
+    const SYSTEM_TIME: usize = 12;
+    const START_TIME: usize = 19;
+
     /// The process with this id.
     pub(crate) fn with_id(id: u32) -> Self {
         Self(PathBuf::from(format!("/proc/{id}")))
@@ -205,7 +209,17 @@ impl Process {
             let arguments = std::fs::read(directory.join("cmdline")).unwrap_or_default();
             arguments.split(|byte| *byte == 0).any(|argument| argument == flag.as_bytes())
         };
-        Self(all.into_iter().find(is_it).expect("a process that runs"))
+        // Until a child executes another program, it has the arguments of its parent.
+        let started =
+            all.filter(is_it).map(Self).filter_map(|process| Some((process.stat(Self::START_TIME)?, process)));
+        started.min_by_key(|(start, _)| *start).expect("a process that runs").1
+    }
+
+    /// A number in `stat`, counted from the field after the name. `None`: the process has ended.
+    fn stat(&self, field: usize) -> Option<u64> {
+        let stat = std::fs::read_to_string(self.0.join("stat")).ok()?;
+        // The name in parentheses can have spaces.
+        stat.rsplit(')').next()?.split_whitespace().nth(field)?.parse().ok()
     }
 
     /// A line of `status`, in MiB.
@@ -218,10 +232,7 @@ impl Process {
 
     /// The CPU time of all threads so far.
     pub(crate) fn cpu(&self) -> Duration {
-        let stat = std::fs::read_to_string(self.0.join("stat")).expect("it runs");
-        // The name in parentheses can have spaces.
-        let fields: Vec<&str> = stat.rsplit(')').next().expect("after the name").split_whitespace().collect();
-        let ticks = |field: usize| fields[field].parse::<u64>().expect("a number");
-        Duration::from_millis(10 * (ticks(11) + ticks(12)))
+        let ticks = |field: usize| self.stat(field).expect("it runs");
+        Duration::from_millis(10 * (ticks(Self::USER_TIME) + ticks(Self::SYSTEM_TIME)))
     }
 }
