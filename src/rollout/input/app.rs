@@ -115,7 +115,7 @@ impl AppWorkload {
         self.live_pods(now).iter().any(|pod| started_before(pod, change))
     }
 
-    /// A pod is outdated if it has an earlier template, or a container that started before `config_change`.
+    /// A pod is outdated if it has an earlier template, or started before `config_change`.
     pub(crate) fn ready_pods(&self, config_change: Option<Timestamp>, now: Timestamp) -> ReadyPods {
         let pods = self.live_pods(now);
         let revision = self.current_revision(&pods);
@@ -193,8 +193,8 @@ fn delete_command(pod: &Pod<'_>) -> String {
     format!("kubectl -n {} delete pod {}", pod.object.namespace(), pod.object.name())
 }
 
-/// Whether a running container of a `pod` started before a `change`. A node's clock can be behind, so
-/// the pod must be older than the change too.
+/// Whether a running container of a `pod` started before a `change`. A node's clock can be behind,
+/// so the pod must be older than the change too.
 fn started_before(pod: &Pod<'_>, change: Timestamp) -> bool {
     let statuses = pod.object.at("/status/containerStatuses").and_then(|all| all.as_array());
     let mut starts = statuses.into_iter().flatten().filter_map(|status| time(&status["state"]["running"]["startedAt"]));

@@ -88,7 +88,8 @@ pub(crate) fn rollback(agent: &AgentContext<'_>, state: &RolloutState) -> Option
     Some(Decision { metrics: rejected.metrics.clone(), ..decision })
 }
 
-/// Names the commits behind the version. With canaries, the note keeps its 0.5.0 form, which has only the newest.
+/// Names the commits behind the version. With canaries, the note keeps its 0.5.0 form, which has
+/// only the newest.
 fn origin_note(state: &RolloutState) -> Option<String> {
     let newest = state.deployed_commit()?;
     let commits = state.deployed_commits();

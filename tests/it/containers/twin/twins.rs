@@ -191,8 +191,8 @@ impl Twins {
         }
     }
 
-    /// Ends the container of each app, and waits for its restart. The pod may never get a `lastState`,
-    /// because the kubelet's garbage collection can remove the ended container first.
+    /// Ends the container of each app, and waits for its restart. The pod may never get a
+    /// `lastState`, because the kubelet's garbage collection can remove the ended container first.
     pub(super) async fn crash(&self) {
         let crash = async |app: &App, namespace: &Namespace| {
             self.site.outside.send_to(&app.address(), "/crash", &json!({})).await;
