@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::activity::message_of;
-use super::{ErrorScope, MissingPart, ProblemState, ToolActivity, ToolError, ToolPhase, VersionParts};
+use super::{ErrorScope, MissingPart, ProblemState, ToolActivity, ToolError, ToolPhase, ToolStatus, VersionParts};
 use crate::object::Object;
 
 /// The reasons with which Flux stops before it notes the revision as attempted.
@@ -62,7 +62,7 @@ pub(super) fn of_kustomization(kustomization: &Object) -> ToolActivity {
 }
 
 fn error(release: &Object) -> Option<ToolError> {
-    if release.spec()["suspend"] == true {
+    if ToolStatus(release).is_suspended() {
         return Some(ToolError::paused("Suspended"));
     }
     let stalled = with_status(release, "Stalled", "True");

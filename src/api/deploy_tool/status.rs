@@ -98,6 +98,11 @@ impl ToolStatus<'_> {
             && object.condition("Ready").is_some_and(|ready| ready["status"] == "True")
     }
 
+    /// A suspended object of Flux applies no edit of its spec, but reports it as observed.
+    pub(crate) fn is_suspended(self) -> bool {
+        self.0.spec()["suspend"] == true
+    }
+
     /// Whether a health check, a test or a hook still runs or has failed, so that dependents wait.
     pub(crate) fn holds_release(self) -> bool {
         let Self(object) = self;

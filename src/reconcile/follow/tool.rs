@@ -131,7 +131,9 @@ impl ToolReader<'_> {
 
         // 3. Say what keeps Serin from knowing more.
         let name = release.0.key().to_string();
-        if report.attempted.is_none() {
+        if release.is_suspended() {
+            report.unconfirmed = Some(format!("{name} is suspended"));
+        } else if report.attempted.is_none() {
             let texts = release.attempted().into_iter().map(|revision| revision.text);
             report.unconfirmed = Some(not_on_branch(&name, &texts.chain(report.foreign.clone()).collect()));
             // Serin may not have fetched the commit yet.
@@ -224,7 +226,7 @@ impl ToolReader<'_> {
         change: &LastChange,
         own: Option<&CommitSha>,
     ) -> Result<ChangeRoute, RepositoryError> {
-        if self.paths.is_in(own, &change.commit).await? {
+        if release.is_suspended() || self.paths.is_in(own, &change.commit).await? {
             return Ok(ChangeRoute::Source);
         }
         let Some(edits) = self.edits(own, change).await? else { return Ok(ChangeRoute::Source) };
@@ -308,7 +310,7 @@ enum ChangeRoute {
     Values,
     /// It makes the version of the chart that the release has.
     Chart,
-    /// The release has to fetch it, so the parent says nothing about it.
+    /// The release has to fetch it or is suspended, so the parent says nothing about it.
     Source,
 }
 

@@ -185,6 +185,33 @@ fn the_commit_of_a_parent_counts_only_for_what_the_release_has() {
     assert!(test.is_deployed_by_parent());
 }
 
+/// Flux raises `observedGeneration` for an edit of a suspended object, and keeps it `Ready`.
+#[test]
+fn a_suspended_release_does_not_have_the_commit_of_its_parent() {
+    let mut test = deployed_by(RELEASE);
+    test.tool_reports(RELEASE, &json!({"metadata": applied_by(KUSTOMIZATION), "status": of_flux("7.0.0")}));
+    test.write("app/ingress.yaml", "kind: Ingress");
+    assert!(test.is_deployed_by_parent());
+    test.tool_reports(RELEASE, &json!({"spec": {"suspend": true}}));
+    test.write("app/release.yaml", "kind: HelmRelease\nmetadata: {name: bot}\nspec: {values: {tag: 2}}\n");
+    let commit = test.repository.tip(&test.branch).unwrap();
+    assert!(!test.is_deployed_by_parent());
+    test.assert_result(&commit, &format!("Pending(\"HelmRelease prod/bot has not deployed commit {}", commit.short()));
+    assert!(!test.guard_message().contains("cannot resolve"), "{}", test.guard_message());
+
+    // Nor is the commit to blame for an edit by hand.
+    for prompt in ["rude", "brief"] {
+        let edit = |live: &mut Object| live.set(&["data", "PROMPT"], prompt);
+        test.cluster.edit("kubectl", &key(Kind::CONFIG_MAP, "prompt"), edit).unwrap();
+        test.run_for(60);
+    }
+    assert_eq!((test.started_rollouts(), test.commits("roll back")), (1, 0));
+
+    test.tool_reports(RELEASE, &json!({"spec": {"suspend": false}}));
+    assert!(test.is_tip_deployed());
+    test.assert_result(&commit, "Live");
+}
+
 #[test]
 fn a_revert_that_would_release_the_edit_of_a_waiting_dependent_is_left_to_a_person() {
     let mut test = deployed_by(KUSTOMIZATION);
