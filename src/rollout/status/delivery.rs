@@ -53,16 +53,21 @@ pub(super) fn note(agent: &AgentContext<'_>, next: &Transition) -> Option<String
 }
 
 /// Where each recent commit stands, newest first.
-pub(super) fn commits(state: &RolloutState, namespace: &str) -> Vec<CommitDetails> {
+pub(super) fn commits(agent: &AgentContext<'_>, state: &RolloutState) -> Vec<CommitDetails> {
     let Some(record) = state.followed.as_deref() else { return Vec::new() };
     let details = |change: TrackedChange| CommitDetails {
-        progress: progress(state, record, &change, namespace),
+        progress: progress(agent, state, record, &change),
         commit: change.commit,
     };
     record.change_log().into_iter().map(details).collect()
 }
 
-fn progress(state: &RolloutState, record: &DeployRecord, change: &TrackedChange, namespace: &str) -> CommitProgress {
+fn progress(
+    agent: &AgentContext<'_>,
+    state: &RolloutState,
+    record: &DeployRecord,
+    change: &TrackedChange,
+) -> CommitProgress {
     let rejection = match &change.state {
         ChangeState::RolledBack { version } => state.rejection(version),
         ChangeState::Deployed => record.digest().and_then(|version| state.rejection(version)),
@@ -72,7 +77,11 @@ fn progress(state: &RolloutState, record: &DeployRecord, change: &TrackedChange,
     if rejection.is_none()
         && let Some(problem) = record.problem_of(&change.commit)
     {
-        let message = problem.to_string();
+        // The tool may fail only because of these pods.
+        let message = match release_check::blocked_pods(agent, state) {
+            Some(why) => format!("{problem}; {why}"),
+            None => problem.to_string(),
+        };
         if problem.state == ProblemState::Failed {
             return CommitProgress::Failed { message };
         } else if change.state != ChangeState::Deployed {
@@ -89,7 +98,7 @@ fn progress(state: &RolloutState, record: &DeployRecord, change: &TrackedChange,
         // A partial release hides the verdict on the recorded version.
         ChangeState::Deployed if record.delivery.partial.is_some() => match rejection {
             Some(rejection) => CommitProgress::Failed { message: rejection.summary() },
-            None if state.is_stable_deployed(namespace) => CommitProgress::Released,
+            None if state.is_stable_deployed(&agent.key.namespace) => CommitProgress::Released,
             None => CommitProgress::Pending { message: "no verdict yet; a later release is partly applied".to_owned() },
         },
         // The log has no verdict on a Deployment that Serin refuses, but the condition has.

@@ -48,6 +48,12 @@ pub(super) fn verdict(agent: &AgentContext<'_>, state: &RolloutState) -> Option<
     Some((if reason == Reason::ReleaseFailed { Reason::Rejected } else { Reason::Refused }, message))
 }
 
+/// In place, why the workload gets no new pods until a person acts.
+pub(super) fn blocked_pods(agent: &AgentContext<'_>, state: &RolloutState) -> Option<String> {
+    let Readiness::Blocked(why) = readiness::of_own(agent, state.release_check()?) else { return None };
+    Some(why)
+}
+
 /// What an open check waits for.
 pub(super) fn pending(agent: &AgentContext<'_>, state: &RolloutState) -> Option<String> {
     let check = state.release_check().filter(|check| !check.test.result.is_final())?;

@@ -77,7 +77,7 @@ pub(super) fn render(agent: &AgentContext<'_>, next: &Transition) -> Released {
         is_replaced: reason == Reason::Refused && wait_for_correction(agent, &next.state).is_some(),
         retry: agent.world.agent.annotation(RETRY_ANNOTATION).map(str::to_owned),
         siblings: next.state.release_check().map(|check| check.release.templates()).unwrap_or_default(),
-        commits: delivery::commits(&next.state, &agent.key.namespace),
+        commits: delivery::commits(agent, &next.state),
     };
     Released { condition: Some(condition), details: Some(details) }
 }

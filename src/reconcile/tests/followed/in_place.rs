@@ -3,6 +3,7 @@
 use AgentHealth::{Degraded, Healthy, Invalid, Progressing};
 
 use super::app::{APP, AppTest, CHECK, TESTS, in_place, tests_for, with_canaries};
+use super::tools::{RELEASE, applied_by};
 use super::wording::view;
 use super::*;
 use crate::api::workload::followed_deployment;
@@ -95,6 +96,23 @@ fn pods_that_have_not_read_a_config_map_get_no_verdict() {
     app.assert(Degraded, "Unknown", advice);
     app.restart(30);
     app.assert(Healthy, "True", "");
+}
+
+#[test]
+fn an_error_of_the_tool_does_not_hide_what_blocks_the_pods() {
+    for (kind, status, result) in [("Stalled", "True", "Failed"), ("Ready", "False", "Pending")] {
+        let mut app = AppTest::in_place("StatefulSet");
+        app.patch(&json!({"metadata": applied_by(RELEASE)}), 0);
+        app.release("brief", "kind", 10);
+        app.test.write("app/secret.yaml", "key: new\n");
+        let commit = app.tip();
+        let conditions = json!([{"type": kind, "status": status, "reason": "RollbackFailed"}]);
+        app.test.tool_reports(RELEASE, &json!({"status": {"lastAttemptedRevision": commit, "conditions": conditions}}));
+        app.test.fetch();
+        app.test.run_for(60);
+        app.test.assert_result(&commit, &format!("{result}(\"HelmRelease prod/bot"));
+        app.test.assert_result(&commit, "; StatefulSet/agent has pods from before");
+    }
 }
 
 #[test]
