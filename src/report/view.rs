@@ -227,6 +227,13 @@ impl AgentView {
         Some(PodCounts { ready: total.ready + outdated, ..total })
     }
 
+    /// The version of the candidate. In place, the pods keep a rejected one.
+    pub(crate) fn candidate_label(&self) -> Option<String> {
+        let has_pods = self.pods.is_some_and(|pods| pods.candidate.is_some());
+        let rejected = self.status.last_rejection().filter(|rejected| rejected.is_in_place() && has_pods);
+        self.status.candidate_label().or_else(|| Some(rejected?.candidate.name()))
+    }
+
     /// Adds the numbers of pods. Conditions only say whether any pod is ready.
     fn add_deployments(&mut self, stable: Option<&Deployment>, candidate: Option<&Deployment>) {
         let pods = AgentPods { stable: stable.map(PodCounts::from), candidate: candidate.map(PodCounts::from) };

@@ -33,7 +33,7 @@ fn cells(view: &AgentView, now: Timestamp) -> [String; 10] {
         or_dash(step),
         or_dash(weight),
         or_dash(status.stable_version.clone()),
-        or_dash(status.candidate_label()),
+        or_dash(view.candidate_label()),
         or_dash(age),
         message(status),
     ]

@@ -146,10 +146,7 @@ fn head(view: &AgentView, now: Timestamp) -> Vec<[String; 2]> {
 /// The label, version and pods of the stable version and of the candidate.
 fn versions(view: &AgentView) -> Vec<(&'static str, String, Option<PodCounts>)> {
     let pods = view.pods.unwrap_or_default();
-    // In place, the pods keep a rejected version.
-    let rejected = view.status.last_rejection().filter(|rejected| rejected.is_in_place() && pods.candidate.is_some());
-    let candidate = view.status.candidate_label().or_else(|| Some(rejected?.candidate.name()));
-    [("stable", view.status.stable_label(), pods.stable), ("candidate", candidate, pods.candidate)]
+    [("stable", view.status.stable_label(), pods.stable), ("candidate", view.candidate_label(), pods.candidate)]
         .into_iter()
         .filter(|(_, version, pods)| version.is_some() || pods.is_some())
         .map(|(name, version, pods)| (name, version.unwrap_or_else(|| "-".to_owned()), pods))

@@ -28,6 +28,7 @@ fn a_bad_release_gets_a_pull_request_that_only_a_person_merges() {
         app.test.assert_result(&bad, "Failed(\"rejected image bot:rude");
         app.test.assert_result(&bad, "is broken");
         assert!(!app.test.published("prod/agent/status.yaml").contains("rolled back"));
+        assert!(view(&app.test).candidate_label().unwrap().contains("bot:rude"));
         let on_page = ListedAgent::new(view(&app.test), None);
         assert!(on_page.rollout(on_page.latest_rollout().unwrap(), None).unwrap().in_place);
         let body = app.host.requests()[0].text.body.clone();
