@@ -11,7 +11,7 @@ use crate::rollout::input::context::AgentContext;
 use crate::rollout::rules::holds::wait_for_correction;
 use crate::rollout::rules::transition::Transition;
 use crate::rollout::state::candidates::RejectedCandidate;
-use crate::rollout::state::delivery::{ChangeState, TrackedChange};
+use crate::rollout::state::delivery::{ChangeState, ToolProblem, TrackedChange};
 use crate::rollout::state::followed::DeployRecord;
 use crate::rollout::state::recorded::RolloutState;
 
@@ -26,7 +26,21 @@ pub(super) fn failure(agent: &AgentContext<'_>, state: &RolloutState) -> Option<
         ProblemState::Retrying => agent.now >= after(problem.since, RETRY_DEADLINE),
         ProblemState::Failed => true,
     };
-    needs_person.then(|| (Reason::DeployFailed, problem.to_string()))
+    needs_person.then(|| (Reason::DeployFailed, describe(state, problem)))
+}
+
+/// A tool can roll a release back before Serin has a verdict. Serin then prepares no revert.
+fn describe(state: &RolloutState, problem: &ToolProblem) -> String {
+    let last = state.followed.as_ref().and_then(|record| record.change_log().into_iter().next());
+    match last {
+        Some(TrackedChange { commit, state: ChangeState::RolledBack { version } })
+            if problem.commit.as_ref() == Some(&commit) && state.rejection(&version).is_none() =>
+        {
+            let revert = release_check::revert_command(&commit);
+            format!("{problem}; despite the rollback, git still has that commit, so fix it, or run `{revert}`")
+        }
+        Some(_) | None => problem.to_string(),
+    }
 }
 
 /// The verdict on a partial release.
@@ -48,7 +62,7 @@ pub(super) fn note(agent: &AgentContext<'_>, next: &Transition) -> Option<String
     let correction = wait_for_correction(agent, state).filter(|reason| next.waiting.as_ref() != Some(reason));
     partial(agent, state)
         .map(|(_, message)| message)
-        .or_else(|| state.delivery()?.problem.as_ref().map(ToString::to_string))
+        .or_else(|| Some(describe(state, state.delivery()?.problem.as_ref()?)))
         .or_else(|| correction.as_ref().map(ToString::to_string))
 }
 
@@ -73,15 +87,16 @@ fn progress(
         ChangeState::Deployed => record.digest().and_then(|version| state.rejection(version)),
         _ => None,
     };
+    // The tool may wait or fail only because of these pods.
+    let with_pod_problem = |message: String| match release_check::pod_problem(agent, state) {
+        Some(why) => format!("{message}; {why}"),
+        None => message,
+    };
     // A rejection also fails the tool's hook, and says more.
     if rejection.is_none()
         && let Some(problem) = record.problem_of(&change.commit)
     {
-        // The tool may fail only because of these pods.
-        let message = match release_check::blocked_pods(agent, state) {
-            Some(why) => format!("{problem}; {why}"),
-            None => problem.to_string(),
-        };
+        let message = with_pod_problem(describe(state, problem));
         if problem.state == ProblemState::Failed {
             return CommitProgress::Failed { message };
         } else if change.state != ChangeState::Deployed {
@@ -93,7 +108,7 @@ fn progress(
     }
     match change.state {
         ChangeState::Pushed | ChangeState::Overwritten { .. } if !record.is_deployed(&change.commit) => {
-            CommitProgress::Pending { message: record.awaited_evidence() }
+            CommitProgress::Pending { message: with_pod_problem(record.awaited_evidence()) }
         }
         // A partial release hides the verdict on the recorded version.
         ChangeState::Deployed if record.delivery.partial.is_some() => match rejection {

@@ -48,10 +48,12 @@ pub(super) fn verdict(agent: &AgentContext<'_>, state: &RolloutState) -> Option<
     Some((if reason == Reason::ReleaseFailed { Reason::Rejected } else { Reason::Refused }, message))
 }
 
-/// In place, why the workload gets no new pods until a person acts.
-pub(super) fn blocked_pods(agent: &AgentContext<'_>, state: &RolloutState) -> Option<String> {
-    let Readiness::Blocked(why) = readiness::of_own(agent, state.release_check()?) else { return None };
-    Some(why)
+/// Why pods that another tool runs need a person.
+pub(super) fn pod_problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<String> {
+    match readiness::of_app(agent, state.release_check()?) {
+        Readiness::Blocked(why) | Readiness::Failed(why) | Readiness::FailedByVersion(why) => Some(why),
+        Readiness::Ready | Readiness::Waiting { .. } => None,
+    }
 }
 
 /// What an open check waits for.

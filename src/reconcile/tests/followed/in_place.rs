@@ -117,6 +117,37 @@ fn an_error_of_the_tool_does_not_hide_what_blocks_the_pods() {
 }
 
 #[test]
+fn a_rollback_of_the_tool_before_the_verdict_leaves_the_commit_to_be_reverted() {
+    let mut app = AppTest::in_place("StatefulSet");
+    app.patch(&json!({"metadata": applied_by(RELEASE)}), 0);
+    let good = app.test.in_git(APP);
+    let workload = followed_deployment(&app.test.live_agent().unwrap()).unwrap();
+    let spec = app.test.cluster.live(&workload).unwrap().spec().clone();
+    app.test.add_pod_fault("typo", json!({"waits": "ImagePullBackOff"}));
+    let commit = app.release("1.0 # by", "typo # by", 0);
+    app.test.tool_reports(RELEASE, &json!({"status": {"lastAttemptedRevision": commit}}));
+    app.test.run_for(60);
+    let conditions = json!([{"type": "Ready", "status": "False", "reason": "RollbackFailed"}]);
+    app.test.tool_reports(RELEASE, &json!({"status": {"conditions": conditions}}));
+    app.patch(&json!({"spec": spec}), 60);
+    let advice = format!("git still has that commit, so fix it, or run `git revert {} -m 1`", commit.short());
+    app.test.assert_result(&commit, &advice);
+    assert!(app.test.health().1.contains(&advice), "{}", app.test.health().1);
+
+    app.test.push_files(&[(APP, good)]);
+    app.test.run_for(30);
+    assert!(!app.test.health().1.contains("git still has"), "{}", app.test.health().1);
+}
+
+#[test]
+fn a_commit_that_waits_for_the_tool_names_the_sibling_that_fails() {
+    let mut app = AppTest::in_place("Deployment");
+    app.test.add_pod_fault("typo", json!({"waits": "ImagePullBackOff"}));
+    let commit = app.release("1.0 # worker", "typo # worker", 150);
+    app.test.assert_result(&commit, "on the workload; Deployment/worker cannot pull the image bot:typo");
+}
+
+#[test]
 fn a_restart_is_tested_and_blames_no_commit() {
     let mut app = AppTest::in_place("Deployment");
     *app.vendor.lock() = "down";
