@@ -261,13 +261,21 @@ pub(crate) fn result_of_deployment(
     let record = state.followed.as_ref()?;
     let message = status.message.clone();
     let problem = record.problem_of(commit);
+    // The message also has the pods that fail, and what to do after a rollback of the tool.
+    let explained = problem.map(|problem| {
+        let text = problem.to_string();
+        if message.contains(&text) { message.clone() } else { text }
+    });
+    let has_ended = problem.is_some_and(|problem| problem.state == ProblemState::Failed)
+        || record.rolled_back_version(commit).is_some();
     // A rejection also fails the tool's hook, and says more.
     let is_rejected =
         |history: &RolloutHistory| state.rejected.iter().any(|rejected| rejected.rollout == history.rollout);
-    if let Some(problem) = problem.filter(|problem| problem.state == ProblemState::Failed)
+    if let Some(why) = &explained
+        && has_ended
         && !later.rollouts.iter().any(|(history, _)| is_rejected(history))
     {
-        return Some(ChangeResult::not_applied(&problem.to_string()));
+        return Some(ChangeResult::not_applied(why));
     }
     if let Some(message) = status.failed_check_of(commit) {
         return Some(ChangeResult::Kept(message));
@@ -305,7 +313,7 @@ pub(crate) fn result_of_deployment(
         false if status.health() == AgentHealth::Invalid || status.suspension().is_some() => {
             ChangeResult::Pending(message)
         }
-        false => ChangeResult::Pending(problem.map_or_else(|| record.awaited_evidence(), ToString::to_string)),
+        false => ChangeResult::Pending(explained.unwrap_or_else(|| record.awaited_evidence())),
     })
 }
 
@@ -528,6 +536,30 @@ mod tests {
             result_of_deployment(&later, &CommitSha::new("a".repeat(40)), CommitDelivery::Unconfirmed),
             Some(waiting)
         );
+    }
+
+    #[test]
+    fn an_error_of_the_tool_comes_with_the_advice_of_the_status() {
+        let record =
+            serde_json::from_value(serde_json::json!({"version": 1, "path": "", "defaultNamespace": "a"})).unwrap();
+        let message = "delete the pod; Flux reports RollbackFailed, and has not finished deploying commit b";
+        let problem =
+            "{reporter: Flux, reason: RollbackFailed, state: Retrying, commit: b, since: '2026-01-01T00:00:00Z'}";
+        for (change, expected) in [
+            ("Pushed", ChangeResult::Pending(message.to_owned())),
+            ("RolledBack, version: a516ec6f35f57551", ChangeResult::not_applied(message)),
+        ] {
+            let delivery = format!("{{problem: {problem}, log: [{{commit: b, state: {change}}}]}}");
+            let status = format!(
+                "{{version: 1, agent: {{namespace: shop, name: bot}}, phase: idle, message: '{message}', \
+                 state: {{startedRollouts: 1, followed: {{delivery: {delivery}}}}}}}"
+            );
+            let status: AgentStatus = serde_saphyr::from_str(&status).unwrap();
+            let manifest = Some(Object::bare(&ObjectKey::agent(&status.agent)));
+            let later =
+                LaterState { record: &record, manifest, is_hidden: false, status: Some(status), rollouts: Vec::new() };
+            assert_eq!(result_of_deployment(&later, &CommitSha::new("b"), CommitDelivery::Unconfirmed), Some(expected));
+        }
     }
 
     #[test]

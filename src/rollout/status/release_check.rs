@@ -48,11 +48,14 @@ pub(super) fn verdict(agent: &AgentContext<'_>, state: &RolloutState) -> Option<
     Some((if reason == Reason::ReleaseFailed { Reason::Rejected } else { Reason::Refused }, message))
 }
 
-/// Why pods that another tool runs need a person.
+/// Why pods that another tool runs need a person. Between two crashes, only the check knows.
 pub(super) fn pod_problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<String> {
-    match readiness::of_app(agent, state.release_check()?) {
-        Readiness::Blocked(why) | Readiness::Failed(why) | Readiness::FailedByVersion(why) => Some(why),
-        Readiness::Ready | Readiness::Waiting { .. } => None,
+    let check = state.release_check()?;
+    match (readiness::of_app(agent, check), &check.test.result) {
+        (Readiness::Blocked(why), _) => Some(why),
+        (_, FirstTestResult::Failed(why)) => Some(format!("the running release fails: {why}")),
+        (Readiness::Failed(why) | Readiness::FailedByVersion(why), _) => Some(why),
+        _ => None,
     }
 }
 

@@ -143,8 +143,11 @@ fn a_rollback_of_the_tool_before_the_verdict_leaves_the_commit_to_be_reverted() 
 fn a_commit_that_waits_for_the_tool_names_the_sibling_that_fails() {
     let mut app = AppTest::in_place("Deployment");
     app.test.add_pod_fault("typo", json!({"waits": "ImagePullBackOff"}));
-    let commit = app.release("1.0 # worker", "typo # worker", 150);
-    app.test.assert_result(&commit, "on the workload; Deployment/worker cannot pull the image bot:typo");
+    app.release("1.0 # worker", "typo # worker", 150);
+    app.test.push_files(&[("app/secret.yaml", "key: new\n".to_owned())]);
+    app.test.run_for(20);
+    app.test.assert_result(&app.tip(), "Pending(\"waiting for ");
+    app.test.assert_result(&app.tip(), "; the running release fails: Deployment/worker cannot pull");
 }
 
 #[test]
