@@ -261,7 +261,7 @@ pub(crate) fn result_of_deployment(
     let record = state.followed.as_ref()?;
     let message = status.message.clone();
     let problem = record.problem_of(commit);
-    // The message also has the pods that fail, and what to do after a rollback of the tool.
+    // Prefer the agent's message, which also names failing pods and any revert to make.
     let explained = problem.map(|problem| {
         let text = problem.to_string();
         if message.contains(&text) { message.clone() } else { text }

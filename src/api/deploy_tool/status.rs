@@ -98,7 +98,8 @@ impl ToolStatus<'_> {
             && object.condition("Ready").is_some_and(|ready| ready["status"] == "True")
     }
 
-    /// A suspended object of Flux applies no edit of its spec, but reports it as observed.
+    /// Whether it is a suspended object of Flux. Flux then applies no edit of the spec, but still
+    /// updates `observedGeneration`.
     pub(crate) fn is_suspended(self) -> bool {
         self.0.spec()["suspend"] == true
     }

@@ -29,7 +29,8 @@ pub(super) fn failure(agent: &AgentContext<'_>, state: &RolloutState) -> Option<
     needs_person.then(|| (Reason::DeployFailed, describe(state, problem)))
 }
 
-/// A tool can roll a release back before Serin has a verdict. Serin then prepares no revert.
+/// The message for a `problem`. If the tool has rolled the commit back before a verdict, Serin has
+/// prepared no revert, so the message includes the command.
 fn describe(state: &RolloutState, problem: &ToolProblem) -> String {
     let last = state.followed.as_ref().and_then(|record| record.change_log().into_iter().next());
     match last {

@@ -48,7 +48,8 @@ pub(super) fn verdict(agent: &AgentContext<'_>, state: &RolloutState) -> Option<
     Some((if reason == Reason::ReleaseFailed { Reason::Rejected } else { Reason::Refused }, message))
 }
 
-/// Why pods that another tool runs need a person. Between two crashes, only the check knows.
+/// What blocks or fails the pods that another tool runs. A crashing pod can look healthy between
+/// two crashes, so the result of a failed check takes precedence over its current state.
 pub(super) fn pod_problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<String> {
     let check = state.release_check()?;
     match (readiness::of_app(agent, check), &check.test.result) {
