@@ -14,3 +14,7 @@ mod of_0_4_0 {
 mod of_0_5_0 {
     include!("fixtures/releases/0.5.0/api.rs");
 }
+
+mod of_0_6_0 {
+    include!("fixtures/releases/0.6.0/api.rs");
+}
