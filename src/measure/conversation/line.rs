@@ -6,6 +6,7 @@ use parking_lot::Mutex;
 use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue, LOCATION};
 use reqwest::{Method, RequestBuilder, Response, StatusCode};
 use tokio::time::{Instant, sleep};
+use uuid::Uuid;
 
 use super::cookies::Cookies;
 use super::endpoint::{AgentEndpoint, AgentServer, Redirects};
@@ -14,7 +15,7 @@ use super::login::{AT_LOGIN_PAGE, LoginError, LoginGrant};
 use super::probe::RawResponse;
 use super::throttling::{LastResponse, RequestCounts, is_throttled, wait_after};
 use crate::api::analysis::conversation::ChatProtocol;
-use crate::api::analysis::conversation::http_template::{HttpTemplate, RequestValues};
+use crate::api::analysis::conversation::http_template::{HttpTemplate, MULTIPART, RequestValues};
 use crate::api::analysis::json_path;
 use crate::http;
 use crate::measure::client::{cause, read};
@@ -90,7 +91,7 @@ impl<'a> Line<'a> {
         &self,
         template: &HttpTemplate,
         values: &RequestValues,
-        headers: HeaderMap,
+        mut headers: HeaderMap,
     ) -> Result<RequestBuilder, String> {
         let path = values.path(&template.path);
         let (path, query) = path.split_once('?').unwrap_or((&path, ""));
@@ -99,7 +100,13 @@ impl<'a> Line<'a> {
         url.set_query(Some(query).filter(|query| !query.is_empty()));
         let method = Method::try_from(template.method).map_err(|error| error.to_string())?;
         let mut request = self.endpoint.client.request(method, url);
-        if let Some(body) = template.body(values) {
+        let mut boundary = None;
+        if headers.get(CONTENT_TYPE).is_some_and(|media_type| media_type == MULTIPART) {
+            // The header lacks the boundary, and does not fit a request without a form.
+            headers.remove(CONTENT_TYPE);
+            boundary = Some(Uuid::new_v4().to_string());
+        }
+        if let Some(body) = template.body(values, boundary.as_deref()) {
             request = request.header(CONTENT_TYPE, body.content_type).body(body.text);
         }
         Ok(self.marked(request.headers(headers)))

@@ -24,6 +24,9 @@ pub(crate) const RUN_ID: &str = "runId";
 pub(crate) const USERNAME: &str = "username";
 pub(crate) const PASSWORD: &str = "password";
 
+/// As the `Content-Type` in `headers`, it selects the encoding of a `form`.
+pub(crate) const MULTIPART: &str = "multipart/form-data";
+
 const METHODS: [(&str, &str); 4] = [("POST", "POST"), ("GET", "GET"), ("PUT", "PUT"), ("PATCH", "PATCH")];
 
 /// The maximum number of placeholders in a path, a header or a body. Each one can repeat the
@@ -55,26 +58,34 @@ enum BodyEncoding {
 }
 
 pub(crate) struct EncodedBody {
-    pub(crate) content_type: &'static str,
+    pub(crate) content_type: String,
     pub(crate) text: String,
 }
 
 impl HttpTemplate {
-    pub(crate) fn body(&self, values: &RequestValues) -> Option<EncodedBody> {
+    /// With a `boundary`, a form is multipart. No value may contain the boundary.
+    pub(crate) fn body(&self, values: &RequestValues, boundary: Option<&str>) -> Option<EncodedBody> {
         let mut body = values.json(self.body.as_ref()?)?;
         if let Some(fields) = &values.own_fields {
             json_patch::merge(&mut body, fields);
         }
-        Some(match self.encoding {
-            BodyEncoding::Json => EncodedBody { content_type: "application/json", text: body.to_string() },
-            BodyEncoding::Form => {
-                let mut form = form_urlencoded::Serializer::new(String::new());
-                for (name, value) in body.as_object()? {
-                    form.append_pair(name, &value.as_str().map_or_else(|| value.to_string(), str::to_owned));
-                }
-                EncodedBody { content_type: "application/x-www-form-urlencoded", text: form.finish() }
-            }
-        })
+        if self.encoding == BodyEncoding::Json {
+            return Some(EncodedBody { content_type: "application/json".to_owned(), text: body.to_string() });
+        }
+        let text_of = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+        let fields = body.as_object()?.iter().map(|(name, value)| (name, text_of(value)));
+        let Some(boundary) = boundary else {
+            let text = form_urlencoded::Serializer::new(String::new()).extend_pairs(fields).finish();
+            return Some(EncodedBody { content_type: "application/x-www-form-urlencoded".to_owned(), text });
+        };
+        let mut parts = Vec::new();
+        for (name, value) in fields {
+            // Browsers and curl escape a name like this.
+            let name = name.replace('"', "%22").replace('\r', "%0D").replace('\n', "%0A");
+            parts.push(format!("--{boundary}\r\nContent-Disposition: form-data; name=\"{name}\"\r\n\r\n{value}\r\n"));
+        }
+        parts.push(format!("--{boundary}--\r\n"));
+        Some(EncodedBody { content_type: format!("{MULTIPART}; boundary={boundary}"), text: parts.concat() })
     }
 
     pub(super) fn has_fields(&self) -> bool {
