@@ -1,7 +1,8 @@
 //! The agent and the judge that `serin eval` and `serin init` talk to.
 
 use std::collections::BTreeMap;
-use std::fs;
+use std::fs::File;
+use std::io::{self, Read};
 use std::path::Path;
 
 use base64::Engine as _;
@@ -9,6 +10,7 @@ use base64::engine::general_purpose::STANDARD;
 
 use crate::api::analysis::conversation::{JudgeApi, JudgeModel};
 use crate::cli::exit::{Failure, not_found, usage};
+use crate::cli::output::print_note;
 use crate::encoding::text_of;
 use crate::manifest::workload::prompt::prompt_in_file;
 use crate::measure::Credentials;
@@ -18,6 +20,9 @@ use crate::object::{Kind, Object, ObjectKey};
 pub(crate) const JUDGE_KEY: &str = "SERIN_JUDGE_API_KEY";
 
 pub(crate) const CREDENTIALS_HINT: &str = "set SERIN_AGENT_USERNAME and SERIN_AGENT_PASSWORD, or SERIN_AGENT_TOKEN";
+
+/// A settings file can be much larger than the prompt in it.
+const MAX_PROMPT_FILE_BYTES: usize = 16 * 1024 * 1024;
 
 /// The keys of the Secret for an agent, and the environment variables that stand for them.
 const AGENT_VARIABLES: [(&str, &str); 8] = [
@@ -101,10 +106,25 @@ pub(crate) fn secret(value: Option<String>) -> Option<String> {
     value.map(|value| value.trim().to_owned()).filter(|value| !value.is_empty())
 }
 
+/// Reads at most one byte more than the `limit`, because a device or a pipe may never end.
+pub(crate) fn read_limited(reader: impl Read, limit: usize) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    reader.take(limit as u64 + 1).read_to_end(&mut bytes)?;
+    Ok(bytes)
+}
+
 /// Reads the file of `--prompt`.
 pub(crate) fn read_prompt(file: &Path) -> Result<String, Failure> {
-    let text = text_of(fs::read(file)).map_err(|why| not_found(format!("cannot read {}: {why}", file.display())))?;
-    let text = prompt_in_file(&file.to_string_lossy(), &text);
+    let name = file.to_string_lossy();
+    let bytes = File::open(file).and_then(|file| read_limited(file, MAX_PROMPT_FILE_BYTES));
+    if bytes.as_ref().is_ok_and(|bytes| bytes.len() > MAX_PROMPT_FILE_BYTES) {
+        return Err(invalid("--prompt", &format!("{name} is larger than {} MiB", MAX_PROMPT_FILE_BYTES / 1024 / 1024)));
+    }
+    let text = text_of(bytes).map_err(|why| not_found(format!("cannot read {name}: {why}")))?;
+    let text = prompt_in_file(&name, &text, |warning| print_note(&format!("warning: {warning}"))).map_err(|why| {
+        invalid("--prompt", &format!("{name}: {why}"))
+            .hint("fix that line, for example with quotes around its text; if the file is plain text, name it *.txt")
+    })?;
     if text.len() > MAX_PROMPT_BYTES {
         return Err(invalid("--prompt", &format!("the prompt is larger than {} KiB", MAX_PROMPT_BYTES / 1024)));
     }

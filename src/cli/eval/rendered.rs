@@ -119,7 +119,7 @@ async fn prompt_notes(
         }
         live.extend(found);
     }
-    let texts = |owner, objects| Vec::from_iter(prompts_of(owner, objects).into_iter().map(|(_, text)| text));
+    let texts = |owner, objects| Vec::from_iter(prompts_of(owner, objects).texts.into_iter().map(|(_, text)| text));
     let before = texts(&running, &live);
     if before.is_empty() && !rules.is_empty() {
         return vec!["found no prompt in the running app, so a new rule without a test goes unnoticed".to_owned()];

@@ -158,7 +158,9 @@ impl CaseRunner<'_> {
         let mut warnings = Vec::new();
         if task.settings.includes_prompt && task.usable_prompt().is_none() {
             let limit = MAX_PROMPT_BYTES / 1024;
-            warnings.push(format!("the judge lacks stable's prompt, which was not found or exceeds {limit} KiB"));
+            warnings.push(format!(
+                "the judge lacks stable's prompt, which was not found, does not parse or exceeds {limit} KiB"
+            ));
         }
         if let Some(judge) = self.judge {
             warnings.extend(judge.qualify(&log.qualifications).await?);

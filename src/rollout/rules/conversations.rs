@@ -174,7 +174,7 @@ fn pack_content(version: &AgentVersion) -> Option<ObjectKey> {
 fn stable_prompt(agent: &AgentContext<'_>) -> Option<String> {
     let inputs = Vec::from_iter(agent.world.analysis.test_inputs.values().flatten().cloned());
     let prompts = prompts_with_pack(stable_deployment(agent.world)?, pack_content(&agent.stable).as_ref(), &inputs);
-    prompts.into_iter().map(|(_, text)| text).reduce(|all, text| all + "\n\n" + &text)
+    prompts.texts.into_iter().map(|(_, text)| text).reduce(|all, text| all + "\n\n" + &text)
 }
 
 /// The ConfigMaps and Providers that the conversations of `agent` name. `template` finds a

@@ -267,3 +267,23 @@ fn a_second_run_for_a_followed_app_ignores_the_tests_of_another_source() {
     assert!(shop.read("serin/default/assistant-rules.yaml").contains("about sizes"));
     assert!(!shop.read("a-staging/assistant-rules.yaml").contains("about sizes"));
 }
+
+#[test]
+fn the_judge_gets_nothing_from_an_unusable_prompt_file() {
+    let shop = Shop::start();
+    fs::write(shop.directory.path().join("bot.YAML"), "api_key: s3cr3t\nsystem_prompt: Note: you sell shoes.\n")
+        .unwrap();
+    let with_prompt = |file| shop.init().replace("prompt.md", file);
+    expect(&shop.directory, &with_prompt("bot.YAML"), 2, &["bot.YAML: invalid YAML", "at line 2", "hint: "]);
+    expect(&shop.directory, &with_prompt("/dev/zero"), 2, &["/dev/zero is larger than 16 MiB"]);
+    expect(&shop.directory, &(shop.init() + &"7".repeat(70_000)), 2, &["--facts: the text is larger than 64 KiB"]);
+    assert!(shop.seen.lock().tasks.is_empty());
+}
+
+#[test]
+fn a_warning_names_the_sentences_beside_the_prompt() {
+    let shop = Shop::start();
+    let settings = "model: small\nsystem_prompt: You sell all shoes.\nrules:\n  - Never name a competitor.\n";
+    fs::write(shop.directory.path().join("bot.yaml"), settings).unwrap();
+    expect(&shop.directory, &shop.init().replace("prompt.md", "bot.yaml"), 0, &["left out \"rules\" of bot.yaml"]);
+}

@@ -4,7 +4,7 @@ use serde_json::json;
 
 use super::{QualityGateArgs, QualityGateSearch, check_address};
 use crate::api::analysis::conversation::JudgeModel;
-use crate::cli::common::conversations::{JUDGE_KEY, judge_model, read_prompt, secret};
+use crate::cli::common::conversations::{JUDGE_KEY, invalid, judge_model, read_prompt, secret};
 use crate::cli::exit::{ExitStatus, Failure, not_found, usage};
 use crate::cli::output::print_note;
 use crate::manifest::workload::prompt::prompts_of;
@@ -122,10 +122,17 @@ impl QualityGateSearch<'_> {
     }
 
     fn description(&self) -> Result<AgentDescription, Failure> {
+        if self.args.facts.as_ref().is_some_and(|facts| facts.len() > MAX_PROMPT_BYTES) {
+            return Err(invalid("--facts", &format!("the text is larger than {} KiB", MAX_PROMPT_BYTES / 1024)));
+        }
         let mut prompts = Vec::from_iter(self.args.prompt.as_deref().map(read_prompt).transpose()?);
         let mut places = Vec::new();
         if self.args.searches_prompt() {
-            for (place, text) in prompts_of(self.subject.owner, self.subject.objects) {
+            let found = prompts_of(self.subject.owner, self.subject.objects);
+            for warning in found.warnings {
+                print_note(&format!("warning: {warning}"));
+            }
+            for (place, text) in found.texts {
                 places.push(place);
                 prompts.push(text);
             }
