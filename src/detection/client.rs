@@ -65,12 +65,9 @@ impl TurnMemory {
 
     /// `fields` are the settings of the tested conversation.
     pub(super) fn describe(&self, fields: &Value) -> String {
-        let request = fields.to_string();
-        let sends_earlier_turns =
-            fields["protocol"] != "http" || request.contains("{{history}}") || request.contains("{{conversationId}}");
         match self {
             Self::Kept => "the agent remembers the previous turn".to_owned(),
-            Self::Lost if sends_earlier_turns => {
+            Self::Lost if links_turns(fields) => {
                 format!("{NO_MEMORY}; check that it reads earlier turns before you write a test with several")
             }
             Self::Lost => format!(
@@ -80,6 +77,12 @@ impl TurnMemory {
             Self::Unknown(why) => format!("warning: a conversation with two turns has failed: {why}"),
         }
     }
+}
+
+/// Whether the requests of a conversation with these `fields` refer to its earlier turns.
+pub(super) fn links_turns(fields: &Value) -> bool {
+    let request = fields.to_string();
+    fields["protocol"] != "http" || request.contains("{{history}}") || request.contains("{{conversationId}}")
 }
 
 pub(super) struct FailedGuess {

@@ -3,12 +3,18 @@
 //! A request does not show how the server links turns, so the result has several variants.
 
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use regex::Regex;
 use serde_json::{Map, Value, json};
 use url::{Url, form_urlencoded};
 
 use super::example_body::{BodyTemplate, CONVERSATION_ID};
 use super::openapi::{SESSION_FIELDS, plain};
+use crate::api::analysis::conversation::http_template::MULTIPART;
+use crate::object::items;
 
 /// Headers of browsers and proxies, and those that Serin sets itself.
 const DROPPED_HEADERS: &str = "accept-encoding baggage cache-control connection content-length content-type dnt \
@@ -26,6 +32,12 @@ const CREDENTIAL_STARTS: &str = "AIza AKIA eyJ ghp_ gsk_ hf_ sk- sk_ xox";
 
 const SHORTEST_KEY: usize = 20;
 
+/// A bearer token with or without the name of its header, or a URL with a password.
+static TOKEN_OR_PASSWORD: LazyLock<Regex> = LazyLock::new(|| {
+    let pattern = r"^([\w-]+: *)?[Bb]earer [!-~]{6,}$|^[\w+:.-]+://([^/?\s]*:[^/?\s]+@|\S*[?&;]([Pp]assword|pwd)=)";
+    Regex::new(pattern).expect("a valid pattern")
+});
+
 /// The path segments that precede the ID of a conversation.
 const COLLECTIONS: [&str; 4] = ["threads", "sessions", "conversations", "chats"];
 
@@ -39,6 +51,8 @@ pub(crate) struct ExampleRequest {
     /// With names in lower case.
     pub(crate) headers: Vec<(String, String)>,
     pub(crate) body: ExampleBody,
+    /// Whether the form was sent as `multipart/form-data`.
+    pub(crate) is_multipart: bool,
 }
 
 pub(crate) enum ExampleBody {
@@ -66,15 +80,15 @@ impl DerivedRequest {
 impl ExampleRequest {
     /// `may_lose_prefix`: the requests go to a pod, and not through the proxy that the URL names.
     pub(crate) fn derive(&self, may_lose_prefix: bool) -> Result<DerivedRequest, String> {
-        let mut query = Value::from_iter(self.url.query_pairs().map(|(name, value)| (name, Value::from(value))));
+        let mut query = query_of(&self.url);
         let (encoding, mut body) = match &self.body {
             ExampleBody::None => (None, Value::Null),
             ExampleBody::Json(body) => (Some("body"), body.clone()),
             ExampleBody::Form(fields) => (Some("form"), fields.iter().cloned().collect()),
         };
         let mut omitted = Vec::new();
-        remove_credentials(&mut body, &mut omitted);
-        remove_credentials(&mut query, &mut omitted);
+        remove_credentials("", &mut body, &mut omitted);
+        remove_credentials("", &mut query, &mut omitted);
         // Azure Functions take their key in this parameter.
         omitted.extend(query.as_object_mut().and_then(|fields| fields.remove("code")).map(|_| "code".to_owned()));
 
@@ -95,6 +109,13 @@ impl ExampleRequest {
             if let Some(collection) = collection.as_ref().and_then(|path| path.strip_prefix(prefix)) {
                 guesses.extend(opened(&guesses[0], collection));
             }
+            if self.is_multipart {
+                // These come last, because an older controller can only send a URL-encoded form.
+                for mut guess in guesses.clone() {
+                    guess["http"]["headers"]["content-type"] = MULTIPART.into();
+                    guesses.push(guess);
+                }
+            }
             if headers.is_empty() {
                 guesses.splice(0..0, as_chat_completion(&guesses[0]));
             }
@@ -111,21 +132,45 @@ impl ExampleRequest {
         let mut public = Map::new();
         let mut secret = BTreeMap::new();
         for (name, value) in &self.headers {
+            if name == "content-type" && matches!(self.body, ExampleBody::Json(_)) && is_own_json_type(value) {
+                public.insert(name.clone(), value.as_str().into());
+            }
             if is_in(DROPPED_HEADERS, name) || name.starts_with("sec-") || value == "*/*" || value.is_empty() {
                 continue;
             }
-            if is_in(PUBLIC_HEADERS, name) {
+            if is_in(PUBLIC_HEADERS, name) && !looks_like_credential(value) {
                 public.insert(name.clone(), value.as_str().into());
             } else if SESSION_FIELDS.iter().any(|field| plain(name).ends_with(field)) {
                 public.insert(name.clone(), CONVERSATION_ID.into());
             } else if let Some(token) = value.strip_prefix("Bearer ").filter(|_| name == "authorization") {
                 secret.insert("token".to_owned(), token.to_owned());
+            } else if let Some(cookies) = secret.get_mut("header.cookie").filter(|_| name == "cookie") {
+                cookies.extend(["; ", value]);
             } else {
                 secret.insert(format!("header.{name}"), value.clone());
             }
         }
         (public, secret)
     }
+}
+
+/// Whether a media type is a kind of JSON, but not the one that Serin sends by default.
+fn is_own_json_type(media_type: &str) -> bool {
+    let name = media_type.split(';').next().unwrap_or_default().trim().to_lowercase();
+    name.contains("json") && name != "application/json"
+}
+
+/// The parameters of a `url`. A repeated parameter is a list.
+fn query_of(url: &Url) -> Value {
+    let mut query = json!({});
+    for (name, value) in url.query_pairs() {
+        match &mut query[name.as_ref()] {
+            Value::Array(values) => values.push(value.into()),
+            first @ Value::String(_) => *first = json!([first, value]),
+            missing => *missing = value.into(),
+        }
+    }
+    query
 }
 
 /// Whether a field or an environment variable with this name probably has a credential.
@@ -135,31 +180,52 @@ pub(crate) fn names_credential(name: &str) -> bool {
     name == "pass" || CREDENTIAL_ENDINGS.split(' ').any(|ending| singular.ends_with(ending))
 }
 
+fn looks_like_credential(text: &str) -> bool {
+    let is_one_word = text.len() >= SHORTEST_KEY && !text.contains(' ');
+    let is_key = is_one_word && CREDENTIAL_STARTS.split(' ').any(|start| text.starts_with(start));
+    // Other texts have the word too, such as "Basic plan".
+    let login = text.split_once("Basic ").and_then(|(_, login)| String::from_utf8(STANDARD.decode(login).ok()?).ok());
+    is_key || login.is_some_and(|login| login.contains(':')) || TOKEN_OR_PASSWORD.is_match(text)
+}
+
 fn is_credential(name: &str, value: &Value) -> bool {
     match value {
-        Value::String(text) => {
-            let is_one_word = text.len() >= SHORTEST_KEY && !text.contains(' ');
-            names_credential(name) || is_one_word && CREDENTIAL_STARTS.split(' ').any(|start| text.starts_with(start))
-        }
+        Value::String(text) => names_credential(name) || looks_like_credential(text),
         Value::Array(_) | Value::Object(_) => names_credential(name),
         Value::Null | Value::Bool(_) | Value::Number(_) => false,
     }
 }
 
-/// Removes the credentials at any depth, and adds their names to `omitted`.
-fn remove_credentials(value: &mut Value, omitted: &mut Vec<String>) {
+/// Removes the credentials at any depth of a `field`, and adds their names to `omitted`.
+fn remove_credentials(field: &str, value: &mut Value, omitted: &mut Vec<String>) {
     match value {
         Value::Object(fields) => fields.retain(|name, inner| {
             let is_credential = is_credential(name, inner);
             if is_credential {
                 omitted.push(name.clone());
             } else {
-                remove_credentials(inner, omitted);
+                remove_credentials(name, inner, omitted);
             }
             !is_credential
         }),
-        Value::Array(items) => items.iter_mut().for_each(|item| remove_credentials(item, omitted)),
-        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
+        Value::Array(items) => items.retain_mut(|item| {
+            let is_credential = item.as_str().is_some_and(looks_like_credential);
+            if is_credential && !omitted.iter().any(|name| name == field) {
+                omitted.push(field.to_owned());
+            }
+            remove_credentials(field, item, omitted);
+            !is_credential
+        }),
+        // A form or a query has its JSON in a string.
+        Value::String(text) => {
+            let Ok(original) = serde_json::from_str::<Value>(text) else { return };
+            let mut cleaned = original.clone();
+            remove_credentials(field, &mut cleaned, omitted);
+            if cleaned != original {
+                *text = cleaned.to_string();
+            }
+        }
+        Value::Null | Value::Bool(_) | Value::Number(_) => {}
     }
 }
 
@@ -175,15 +241,16 @@ fn path_template(url: &Url) -> (String, Option<String>) {
 fn with_query(path: &str, query: &Value) -> String {
     let encode = |text: &str| String::from_iter(form_urlencoded::byte_serialize(text.as_bytes()));
     let mut pairs = Vec::new();
-    for (name, value) in query.as_object().into_iter().flatten() {
-        let value = value.as_str().unwrap_or_default();
+    for (name, field) in query.as_object().into_iter().flatten() {
         let is_session = SESSION_FIELDS.contains(&&*plain(name));
-        let value = match value {
-            _ if is_session => CONVERSATION_ID.to_owned(),
-            "{{message}}" | "{{turnId}}" => value.to_owned(),
-            _ => encode(value),
-        };
-        pairs.push(format!("{}={value}", encode(name)));
+        for value in items(field).chain([field]).filter_map(Value::as_str) {
+            let value = match value {
+                _ if is_session => CONVERSATION_ID.to_owned(),
+                "{{message}}" | "{{turnId}}" => value.to_owned(),
+                _ => encode(value),
+            };
+            pairs.push(format!("{}={value}", encode(name)));
+        }
     }
     if pairs.is_empty() { path.to_owned() } else { format!("{path}?{}", pairs.join("&")) }
 }

@@ -16,6 +16,9 @@ const TURN_FIELDS: [&str; 4] = ["messageid", "requestid", "runid", "turnid"];
 const SETTING_FIELDS: [&str; 9] =
     ["model", "role", "type", "kind", "method", "jsonrpc", "system", "systemprompt", "instructions"];
 
+/// Each value gets a JSON pointer, so a long list under a long name would exhaust the memory.
+const MAX_POINTER_BYTES: usize = 16 * 1024 * 1024;
+
 /// A body with placeholders.
 pub(super) struct BodyTemplate {
     /// Without the earlier turns of a list of messages.
@@ -23,6 +26,8 @@ pub(super) struct BodyTemplate {
     list: Option<MessageList>,
     /// The name of the field with the ID of the conversation.
     session: Option<String>,
+    /// The example's `id` beside a single message. It may name something else than the chat.
+    example_id: Option<Value>,
 }
 
 struct MessageList {
@@ -41,6 +46,9 @@ struct BodyField<'a> {
 
 impl BodyTemplate {
     pub(super) fn of(example: &Value) -> Result<Self, String> {
+        if pointer_bytes(example, 0) > MAX_POINTER_BYTES {
+            return Err("the request has too many values under long names; shorten its lists".to_owned());
+        }
         let mut body = example.clone();
         let mut history_fields = Vec::new();
         for field in fields_of(example) {
@@ -67,7 +75,15 @@ impl BodyTemplate {
             set(&mut body, &pointer, HISTORY);
         }
         let session = replace_ids(&mut body, list.as_ref());
-        Ok(Self { body, list, session })
+        let mut example_id = None;
+        // Vercel's chatbot sends the ID of the chat, and only the last message with its own ID.
+        if list.is_none() && speaker_is(&body["message"], &["user"]) && body["message"]["id"].is_string() {
+            set(&mut body, "/message/id", "{{turnId}}");
+            if session.is_none() && body["id"].is_string() {
+                example_id = Some(std::mem::replace(&mut body["id"], CONVERSATION_ID.into()));
+            }
+        }
+        Ok(Self { body, list, session, example_id })
     }
 
     /// Values of `http`, the most likely first. The `path` may have the ID of the conversation.
@@ -82,6 +98,11 @@ impl BodyTemplate {
             let mut issued = alone;
             issued.insert("idPath".to_owned(), format!("{{..{name}}}").into());
             variants.push(issued);
+        }
+        if let Some(id) = &self.example_id {
+            let mut body = self.body.clone();
+            body["id"] = id.clone();
+            variants.push(Map::from_iter([("body".to_owned(), body)]));
         }
         if let Some(list) = &self.list {
             variants.insert(if list.has_history { 0 } else { variants.len() }, self.with_history(list));
@@ -103,6 +124,16 @@ impl BodyTemplate {
         http.insert("body".to_owned(), body);
         http
     }
+}
+
+/// The total length of the pointers in a `value`, whose own pointer has this `length`.
+fn pointer_bytes(value: &Value, length: usize) -> usize {
+    let inner: usize = match value {
+        Value::Object(fields) => fields.iter().map(|(key, field)| pointer_bytes(field, length + key.len() + 1)).sum(),
+        Value::Array(items) => items.iter().map(|item| pointer_bytes(item, length + "/0".len())).sum(),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => 0,
+    };
+    length + inner
 }
 
 /// All values in a `root`, outer ones first.

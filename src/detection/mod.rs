@@ -27,7 +27,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub(crate) use client::MESSAGE;
-use client::{ProbeClient, TurnMemory, read_query};
+use client::{ProbeClient, TurnMemory, links_turns, read_query};
 pub(crate) use example::{DerivedRequest, ExampleBody, ExampleRequest, names_credential};
 use search::ProtocolSearch;
 use serde_json::Value;
@@ -64,6 +64,8 @@ pub(crate) enum DetectionError {
     Invalid(String),
     #[error("--target {name:?} not found; the server has {known}")]
     UnknownTarget { name: String, known: String },
+    #[error("the agent does not answer the request of --curl, so nothing was written")]
+    Unanswered { advice: &'static str },
 }
 
 pub(crate) struct DetectedProtocol {
@@ -102,15 +104,16 @@ impl Detection<'_> {
     }
 
     /// Tries the variants of a request that is known to work, and prefers one with a memory.
-    pub(crate) async fn run_example(
-        &self,
-        example: &DerivedRequest,
-    ) -> Result<Option<DetectedProtocol>, DetectionError> {
+    pub(crate) async fn run_example(&self, example: &DerivedRequest) -> Result<DetectedProtocol, DetectionError> {
         let mut search = ProtocolSearch::new(self, self.client(&Value::Null)?);
         let mut answers_two_turns = true;
         let mut best: Option<(Value, TurnMemory)> = None;
         for guesses in &example.guesses_by_path {
             for guess in guesses {
+                // Its memory could only be that of a conversation which all cases would share.
+                if best.is_some() && !links_turns(guess) {
+                    continue;
+                }
                 let Some(fields) = search.first_answered(vec![guess.clone()]).await else { continue };
                 let memory = search.client.test_memory(&fields).await;
                 answers_two_turns &= !matches!(memory, TurnMemory::Unknown(_));
@@ -126,9 +129,9 @@ impl Detection<'_> {
                 break;
             }
         }
-        let Some((fields, memory)) = best else { return Ok(None) };
+        let Some((fields, memory)) = best else { return Err(DetectionError::Unanswered { advice: search.advice() }) };
         (self.note)(&memory.describe(&fields));
-        Ok(Some(DetectedProtocol { answers_two_turns, ..search.detected(fields, None) }))
+        Ok(DetectedProtocol { answers_two_turns, ..search.detected(fields, None) })
     }
 
     /// Confirms the `fields` of an existing test.

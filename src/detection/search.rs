@@ -81,6 +81,17 @@ impl<'a> ProtocolSearch<'a> {
         self.client.is_refused() || self.statuses.contains(&401) && !is_open
     }
 
+    /// What to check after no variant of an example request was answered.
+    pub(super) fn advice(&self) -> &'static str {
+        if self.statuses.iter().any(|status| matches!(status, 401 | 403)) {
+            "check that the command works, and that its token has not expired"
+        } else if self.statuses.iter().any(|status| matches!(status, 400 | 406..=428)) {
+            "the app refuses the request as invalid; check whether it needs the example's IDs or an omitted field"
+        } else {
+            "see the errors above, and check that the command works"
+        }
+    }
+
     pub(super) fn has_found_route(&self) -> bool {
         self.statuses.iter().any(|status| !matches!(status, 404 | 405))
     }

@@ -93,3 +93,68 @@ fn the_message_can_be_in_the_query() {
         "{notes}{agent}"
     );
 }
+
+#[test]
+fn a_command_is_read_as_people_paste_it() {
+    let app = LoggedApp::start(|_, request| answer(request));
+    let command = "```bash\r\n$ curl 'HOST/ask?index=a&index=b' 2>/dev/null \\\r\n  -H 'Content-Type: application/vnd.api+json' \\\r\n  \
+        -d '{\"q\": \"It’s late\", \"page\": \"the “Sale” page\"}' 2>&1\r\n```\r\nThat’s all.";
+    let (code, notes, agent) = init(&repository(&[]), &app, command, &[]);
+    assert!(code == 0 && agent.contains("application/vnd.api+json"), "{notes}{agent}");
+    let last = app.requests.lock().pop().unwrap();
+    assert!(last.starts_with("POST /ask?index=a&index=b ") && last.contains("the “Sale” page"), "{last}");
+
+    let (code, notes, _) = init(&repository(&[]), &app, "curl HOST/ask \\\n -d ‘{“q”: “It’s late”}’", &[]);
+    assert!(code == 2 && notes.contains("typographic quote (U+2018) at line 2"), "{notes}");
+}
+
+#[test]
+fn a_form_is_multipart_only_if_the_server_needs_that() {
+    let command = r#"curl HOST/ask --form 'message="Where is my parcel?"' -F session_id=7"#;
+    let strict = LoggedApp::start(|earlier, request| {
+        let has_message = request.contains("\r\nContent-Disposition: form-data; name=\"message\"\r\n\r\n");
+        if has_message && request.ends_with("--\r\n") { answer(earlier.last().unwrap()) } else { (400, String::new()) }
+    });
+    let (code, notes, agent) = init(&repository(&[]), &strict, command, &[]);
+    assert!(code == 0 && notes.contains("remembers") && agent.contains("multipart/form-data"), "{notes}{agent}");
+
+    let lenient = LoggedApp::start(|_, _| answer("Hi"));
+    let (code, notes, agent) = init(&repository(&[]), &lenient, command, &[]);
+    assert!(code == 0 && agent.contains("form:") && !agent.contains("multipart"), "{notes}{agent}");
+}
+
+const CHATBOT_COMMAND: &str = r#"curl HOST/api/chat --data-raw '{"id": "chat-1", "selectedChatModel": "small",
+    "message": {"id": "message-1", "role": "user", "parts": [{"type": "text", "text": "Where is my parcel?"}]}}'"#;
+
+#[test]
+fn a_single_message_and_its_chat_get_new_ids() {
+    let app = LoggedApp::start(|_, request| answer(if request.contains("chat-1") { "48213" } else { "Hi" }));
+    let (code, notes, agent) = init(&repository(&[]), &app, CHATBOT_COMMAND, &[]);
+    assert!(code == 0 && agent.contains("{{conversationId}}") && agent.contains("{{turnId}}"), "{notes}{agent}");
+    assert!(app.requests.lock().iter().all(|request| !request.contains("chat-1") && !request.contains("message-1")));
+}
+
+#[test]
+fn an_id_stays_if_the_server_accepts_no_other() {
+    let app =
+        LoggedApp::start(|_, request| if request.contains("chat-1") { answer("Hi") } else { (404, String::new()) });
+    let (code, notes, agent) = init(&repository(&[]), &app, CHATBOT_COMMAND, &[]);
+    assert!(code == 0 && agent.contains("chat-1"), "{notes}{agent}");
+}
+
+#[test]
+fn only_a_refused_credential_is_blamed_on_the_token() {
+    let app = LoggedApp::start(|_, request| (request[6..9].parse().unwrap(), String::new()));
+    for (status, advice) in [(401, "token has not expired"), (422, "as invalid"), (500, "errors above")] {
+        let (code, notes, _) = init(&repository(&[]), &app, &format!("curl HOST/{status} -d q=a"), &[]);
+        assert!(code == 3 && notes.contains(advice) && notes.contains("token") == (status == 401), "{notes}");
+    }
+}
+
+#[test]
+fn a_long_list_under_a_long_name_is_refused() {
+    let app = LoggedApp::start(|_, _| answer("Hi"));
+    let body = json!({"q": "a", "n".repeat(10_000): vec![0; 10_000]});
+    let (code, notes, _) = init(&repository(&[]), &app, &format!("curl HOST/ask -d '{body}'"), &[]);
+    assert!(code == 2 && notes.contains("shorten its lists"), "{notes}");
+}

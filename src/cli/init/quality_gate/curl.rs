@@ -2,20 +2,24 @@
 //!
 //! The command has credentials, so no error quotes its values.
 
-use std::io::{self, Read as _, Write as _};
+use std::fs::File;
+use std::io::{self, Write as _};
 use std::path::Path;
+use std::sync::LazyLock;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::Parser as _;
 use clap::error::ContextKind;
 use percent_encoding::percent_decode_str;
+use regex::Regex;
 use serde_json::Value;
 use url::{Url, form_urlencoded};
 
 use super::shell_words;
 use crate::api::analysis::provider_text::parse_url;
-use crate::cli::common::conversations::invalid;
+use crate::characters::plain;
+use crate::cli::common::conversations::{invalid, read_limited};
 use crate::cli::exit::Failure;
 use crate::cli::output::print_note;
 use crate::decision::edit::render_object;
@@ -28,6 +32,12 @@ const MAX_COMMAND_BYTES: usize = 256 * 1024;
 
 /// A shorter value of a variable is also in harmless texts.
 const SHORTEST_SECRET: usize = 6;
+
+/// Markdown's code block or code span around a command. The groups keep the line numbers.
+static CODE_FENCE: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(r"(?s)^(\s*)(?:`+|~~~+)(?: *[\w-]* *\r?(\n))?(.*?)(?:\n\s*(?:```|~~~).*|`*\s*)$")
+        .expect("a valid pattern")
+});
 
 /// The flags of curl that only concern its output or its connection: the long name, the short name,
 /// and whether they take a value.
@@ -74,7 +84,7 @@ struct CurlFlags {
     #[arg(short, long)]
     user: Option<String>,
     #[arg(short = 'b', long)]
-    cookie: Option<String>,
+    cookie: Vec<String>,
     #[arg(long)]
     oauth2_bearer: Option<String>,
 }
@@ -111,15 +121,32 @@ impl CurlExample {
         if command.len() > MAX_COMMAND_BYTES {
             return Err(format!("the command is larger than {} KiB", MAX_COMMAND_BYTES / 1024));
         }
-        if command.contains("^\"") && command.starts_with("curl ^") || command.starts_with("curl.exe") {
+        let command = CODE_FENCE.replace(command, "$1$2$3");
+        Self::parse_code(&command, has_other_server, &variable).map_err(|why| {
+            // Chats and word processors replace quotes, dashes and spaces.
+            let works_in_ascii = Self::parse_code(&plain(&command), has_other_server, &variable).is_ok();
+            if works_in_ascii { shell_words::look_alike_error(&command, 0).unwrap_or(why) } else { why }
+        })
+    }
+
+    fn parse_code(
+        command: &str,
+        has_other_server: bool,
+        variable: impl Fn(&str) -> Option<String>,
+    ) -> Result<Self, String> {
+        let start = command.trim_start();
+        if start.contains("^\"") && start.starts_with("curl ^") || start.starts_with("curl.exe") {
             return Err("copy the command for bash or POSIX, and not for Windows".to_owned());
         }
         let mut secrets = Vec::new();
-        let words = shell_words::split(command.trim_start().trim_start_matches("$ "), &mut |name| {
+        let mut words = shell_words::split(command, &mut |name| {
             let value = variable(name)?;
             secrets.extend(names_credential(name).then(|| value.clone()));
             Some(value)
         })?;
+        if words.first().is_some_and(|prompt| prompt == "$") {
+            words.remove(0);
+        }
         if words.first().is_none_or(|program| program != "curl") {
             return Err("must be a command that starts with curl, or an existing file with one".to_owned());
         }
@@ -162,13 +189,11 @@ pub(super) fn save_secret(secret: &Object) -> Result<(), Failure> {
 }
 
 fn command_in(argument: &str) -> Result<String, String> {
-    let limited = |reader: &mut dyn io::Read| {
-        let mut bytes = Vec::new();
-        reader.take(MAX_COMMAND_BYTES as u64 + 1).read_to_end(&mut bytes).map(|_| bytes)
-    };
     let bytes = match argument {
-        "-" => limited(&mut io::stdin()),
-        _ if Path::new(argument).exists() => std::fs::File::open(argument).and_then(|mut file| limited(&mut file)),
+        "-" => read_limited(io::stdin(), MAX_COMMAND_BYTES),
+        _ if Path::new(argument).exists() => {
+            File::open(argument).and_then(|file| read_limited(file, MAX_COMMAND_BYTES))
+        }
         _ => return Ok(argument.to_owned()),
     };
     text_of(bytes).map_err(|why| format!("cannot read {argument}: {why}"))
@@ -195,7 +220,7 @@ impl CurlFlags {
         }
         let usual = if matches!(body, ExampleBody::None) { "GET" } else { "POST" };
         let method = self.request.as_deref().unwrap_or(usual).to_uppercase();
-        Ok(ExampleRequest { method, headers: self.headers(&url)?, url, body })
+        Ok(ExampleRequest { method, headers: self.headers(&url)?, url, body, is_multipart: !self.form.is_empty() })
     }
 
     fn headers(&self, url: &Url) -> Result<Vec<(String, String)>, String> {
@@ -204,10 +229,10 @@ impl CurlFlags {
         let basic = self.user.clone().or(in_url).map(|login| format!("Basic {}", STANDARD.encode(login)));
         let bearer = self.oauth2_bearer.as_ref().map(|token| format!("Bearer {token}"));
         let mut headers = Vec::from_iter(basic.or(bearer).map(|value| ("authorization".to_owned(), value)));
-        if let Some(cookie) = &self.cookie {
-            if !cookie.contains('=') {
-                return Err("-b names a file; write the cookies into the command".to_owned());
-            }
+        if self.cookie.last().is_some_and(|cookie| !cookie.contains('=')) {
+            return Err("-b names a file; write the cookies into the command".to_owned());
+        }
+        for cookie in self.cookie.iter().filter(|cookie| cookie.contains('=')) {
             headers.push(("cookie".to_owned(), cookie.clone()));
         }
         // `Name;` sends an empty header.
@@ -229,14 +254,26 @@ impl CurlFlags {
                 .map(ExampleBody::Json)
                 .map_err(|why| format!("the body is invalid JSON: {why}"));
         }
-        if !data.is_empty() && !data.contains('=') || data.starts_with("--") {
+        if data.starts_with("--") {
+            return Err("the body is a raw multipart form; replace it with -F NAME=VALUE for each field".to_owned());
+        }
+        if !data.is_empty() && !data.contains('=') {
             return Err("the body must be JSON, or a form with -d or -F".to_owned());
         }
         let mut fields = Vec::from_iter(form_urlencoded::parse(data.as_bytes()).into_owned());
-        let pairs = self.form.iter().chain(&self.data_urlencode).filter_map(|field| field.split_once('='));
+        for (name, value) in self.form.iter().filter_map(|field| field.split_once('=')) {
+            fields.push((name.to_owned(), form_value(value)));
+        }
+        let pairs = self.data_urlencode.iter().filter_map(|field| field.split_once('='));
         fields.extend(pairs.map(|(name, value)| (name.to_owned(), value.trim_matches('"').to_owned())));
         Ok(if fields.is_empty() { ExampleBody::None } else { ExampleBody::Form(fields) })
     }
+}
+
+/// A value of `-F` without its media type, and without the quotes and escapes that Postman writes.
+fn form_value(value: &str) -> String {
+    let value = value.rsplit_once(";type=").map_or(value, |(value, _)| value);
+    serde_json::from_str(value).unwrap_or_else(|_| value.trim_matches('"').to_owned())
 }
 
 #[cfg(test)]
@@ -278,6 +315,33 @@ mod tests {
     }
 
     #[test]
+    fn a_credential_under_a_harmless_name_is_left_out() {
+        for flags in [
+            r#"-d '{"q": "a", "x": "Bearer s3cr3t"}'"#,
+            r#"-d '{"q": "a", "x": ["Authorization: bearer s3cr3t", "kept"]}'"#,
+            r#"-d '{"q": "a", "x": "Basic s3cr3tA6"}'"#.replace("s3cr3tA6", &STANDARD.encode("ann:s3cr3t")).as_str(),
+            "-d q=a -d db=postgres://ann:s3cr3t@db/shop",
+            "-G -d q=a -d db=a -d db=jdbc:mysql://db/shop?password=s3cr3t",
+            r#"-d q=a --data-urlencode 'x={"model": "kept", "api_key": "s3cr3t"}'"#,
+            r#"-F q=a -F 'x="{\"model\": \"kept\", \"api_key\": \"s3cr3t\"}";type=application/json'"#,
+            "-d q=a -H 'Origin: https://ann:s3cr3t@shop.example'",
+        ] {
+            let derived = parse(&format!("curl host {flags}")).unwrap().derived;
+            assert!(!derived.contains("s3cr3t") && !derived.contains("Basic"), "{flags}");
+            assert_eq!(derived.omitted.len() + derived.credentials.len(), 1, "{flags}");
+            assert_eq!(derived.contains("kept"), flags.contains("kept"), "{flags}");
+        }
+        let harmless = r#"{"q": "Bearer bonds", "plan": "Basic plan", "page": "https://shop.example:8443/@ann"}"#;
+        assert!(parse(&format!("curl host -d '{harmless}'")).unwrap().derived.omitted.is_empty());
+    }
+
+    #[test]
+    fn all_cookies_are_kept() {
+        let derived = parse("curl host -d q=a -b a=1 -b b=2 -H 'Cookie: c=3'").unwrap().derived;
+        assert_eq!(derived.credentials["header.cookie"], "a=1; b=2; c=3");
+    }
+
+    #[test]
     fn an_error_says_what_to_change_and_quotes_no_value() {
         for (command, why) in [
             ("curl host/$API_TOKEN/chat -d q=a", "has a credential"),
@@ -288,6 +352,11 @@ mod tests {
             ("curl host -d '{\"q\": \"a b\", \"x\": \"{{s3cr3t}}\"}'", "placeholder"),
             ("curl host", "no text for a message"),
             ("curl file:///s3cr3t", "URL"),
+            ("curl host -d $'--b\\r\\nname=s3cr3t'", "-F NAME=VALUE"),
+            ("```sh\ncurl host \\\n -d ‘q=s3cr3t’\n```", "typographic quote (U+2018) at line 3"),
+            ("curl host -d '{“q”: “s3cr3t”}'", "typographic quote (U+201C) at line 1"),
+            ("curl host -d 'q=s3cr3t’", "typographic quote (U+2019)"),
+            ("curl host –d q=s3cr3t", "typographic dash"),
             ("wget s3cr3t", "starts with curl"),
         ] {
             let error = parse(command).err().unwrap();
@@ -298,7 +367,7 @@ mod tests {
     #[test]
     fn no_cut_or_inserted_character_causes_a_panic() {
         for index in 0..BROWSER.len() {
-            for inserted in ["", "'", "\"", "\\", "$", "$'\\", "é", "/", " "] {
+            for inserted in ["", "'", "\"", "\\", "$", "$'\\", "é", "/", " ", " “", "\u{a0}", " 2>", "`", "\n```"] {
                 let _ = parse(&format!("{}{inserted}{}", &BROWSER[..index], &BROWSER[index + 1..]));
                 let _ = parse(&format!("{}{inserted}", &BROWSER[..index]));
             }

@@ -106,6 +106,7 @@ impl From<DetectionError> for Failure {
         match error {
             DetectionError::Invalid(why) => usage(why),
             DetectionError::UnknownTarget { .. } => not_found(error.to_string()),
+            DetectionError::Unanswered { advice } => not_found(error.to_string()).hint(advice),
         }
     }
 }
@@ -133,17 +134,13 @@ impl QualityGateSearch<'_> {
         let variables = CredentialVariables::read(|name| std::env::var(name).ok());
         let detection = self.detection(&reached, example.as_ref(), &variables)?;
         let detected = match &example {
-            Some(example) => detection.run_example(&example.derived).await,
+            Some(example) => detection.run_example(&example.derived).await.map(Some),
             None => detection.run().await,
         };
         if let Some(pod) = &mut reached.pod {
             pod.report_restart(!matches!(&detected, Ok(Some(detected)) if detected.answers_two_turns)).await;
         }
         let Some(mut detected) = detected? else {
-            if example.is_some() {
-                return Err(not_found("the agent does not answer the request of --curl, so nothing was written")
-                    .hint("check that the command works, and that its token has not expired"));
-            }
             self.explain_failure(&reached, &variables, &detection.path)?;
             return Ok(None);
         };

@@ -1,18 +1,26 @@
 //! Splits a command into words as a POSIX shell does, without running anything.
 //!
 //! `shlex` splits the words. Before that, this file rewrites what it lacks: the `$'...'` strings of
-//! browsers, the variables of API docs, and a pipe after the command.
+//! browsers, the variables of API docs, redirections, and a pipe after the command.
 
 use std::sync::LazyLock;
 
 use regex::Regex;
 
+use crate::characters::LookAlike;
+
 const VARIABLE: &str = r"\$\{\w+\}|\$[A-Za-z_]\w*|\$\(|`";
+
+/// With its target, if that is a simple word.
+const REDIRECTION: &str = r"(?:\s[0-9]|&)?>[>&]?[ \t]*[\w/.-]*";
+
+/// Within a word, it can be an apostrophe.
+const TYPOGRAPHIC_QUOTE: &str = r"\s[\u{2018}-\u{201f}]";
 
 /// The parts of a command that have a meaning outside of quotes.
 static SYNTAX: LazyLock<Regex> = LazyLock::new(|| {
-    let pattern =
-        format!(r#"(?s)\$'(?:[^'\\]|\\.)*'|'[^']*'|"(?:[^"\\]|\\.)*"|\\.|{VARIABLE}|(?:^|\s)#[^\n]*|[|;>]|&&"#);
+    let quoted = r#"\$'(?:[^'\\]|\\.)*'|'[^']*'|"(?:[^"\\]|\\.)*"|\\."#;
+    let pattern = format!(r"(?s){quoted}|{VARIABLE}|(?:^|\s)#[^\n]*|[|;]|&&|{REDIRECTION}|{TYPOGRAPHIC_QUOTE}");
     Regex::new(&pattern).expect("a valid pattern")
 });
 
@@ -31,7 +39,7 @@ pub(super) fn split(command: &str, variable: &mut dyn FnMut(&str) -> Option<Stri
         plain.push_str(&command[rest.unwrap_or(0)..found.start()]);
         rest = Some(found.end());
         match found.as_str() {
-            "|" | ";" | ">" | "&&" => {
+            "|" | ";" | "&&" => {
                 rest = None;
                 break;
             }
@@ -39,11 +47,31 @@ pub(super) fn split(command: &str, variable: &mut dyn FnMut(&str) -> Option<Stri
             part if part.starts_with("$'") => plain.push_str(&single_quoted(&unescaped(&part[2..part.len() - 1]))),
             part if part.starts_with('"') => plain.push_str(&with_variables(part, variable)?),
             part if part.starts_with(['$', '`']) => plain.push_str(&single_quoted(&value_of(part, variable)?)),
-            part => plain.push_str(part),
+            part if part.trim_start().starts_with(['\'', '\\', '#']) => plain.push_str(part),
+            part if part.contains('>') => {
+                if !continues_with_argument(&command[found.end()..]) {
+                    rest = None;
+                    break;
+                }
+            }
+            _ => return Err(look_alike_error(&command, found.start()).unwrap_or_default()),
         }
     }
     plain.push_str(rest.map_or("", |start| &command[start..]));
     shlex::split(&plain).ok_or_else(|| "a quote is not closed".to_owned())
+}
+
+fn continues_with_argument(rest: &str) -> bool {
+    let starts_argument = |first: char| first.is_alphanumeric() || "-\\'\"".contains(first);
+    rest.starts_with(' ') && rest.trim_start_matches(' ').starts_with(starts_argument)
+}
+
+/// Names the first sign from `start` on that only looks like ASCII.
+pub(super) fn look_alike_error(command: &str, start: usize) -> Option<String> {
+    let mut signs = command[start..].char_indices().filter(|(_, character)| !character.is_alphanumeric());
+    let (offset, found) = signs.find_map(|(offset, sign)| Some((offset, LookAlike::of(sign)?)))?;
+    let line = command[..start + offset].matches('\n').count() + 1;
+    Some(format!("unexpected {found} at line {line}; {}", found.hint()))
 }
 
 fn single_quoted(text: &str) -> String {
@@ -114,6 +142,17 @@ mod tests {
     fn nothing_runs_and_only_the_first_command_counts() {
         assert_eq!(words("curl 'x'| jq -r '.text").unwrap(), ["curl", "x"]);
         assert_eq!(words("curl x; rm y").unwrap(), ["curl", "x"]);
+        for command in [
+            "curl x 2>/dev/null",
+            "curl 2> /dev/null x",
+            "curl >>log 2>&1 \\\n x",
+            "curl x &>log &",
+            "curl x>out.json # save it\njq . out.json",
+            "curl x > \"$OUT\"",
+            "curl x > out-$(date).json",
+        ] {
+            assert_eq!(words(command).unwrap(), ["curl", "x"], "{command}");
+        }
         for (command, why) in
             [("a $(b)", "no shell"), ("a \"`b`\"", "no shell"), ("$X", "X is not set"), ("'a", "quote")]
         {
