@@ -1,0 +1,106 @@
+# Intended differences, under the last release that has the old behaviour. README.md describes the fields.
+0.5.0:
+  # Responses
+  - why: A graph node can have any name, and a tuple can end with metadata, so neither must hide the answer.
+    note: Text in some graph nodes, tuples and typed JSON was an empty answer
+    kind: response
+    input: ' (graph|tuples) '
+    old: 'failed \(empty answer\)'
+    new: '(passed|failed \(.*\)): <answer>'
+  - why: The label or metadata of a tuple, such as the name of a node, is not the answer.
+    note: Text in some graph nodes, tuples and typed JSON was an empty answer
+    kind: response
+    input: ' tuples '
+    old: '(passed|failed \(.*\)): .*(tools|agent|model|respond|generate|chatbot|answer_question).*'
+    new: '(passed|failed \(.*\)): <answer>'
+  - why: A tuple with only metadata has no text to grade.
+    note: A case failed if Serin found no text, or the wrong text, in the data of both versions
+    kind: response
+    input: ' tuples .*no-answer'
+    old: '(passed|failed \(.*\)): [a-z_]+'
+    new: 'error \(names answerPath\)'
+  - why: Serin read only the other nodes of a graph, and missed the answer in a node with a name such as `model`.
+    note: Text in some graph nodes, tuples and typed JSON was an empty answer
+    kind: response
+    input: ' graph node=(model|call_model|answer_question|llm_with_tools) '
+    old: '(passed|failed \(.*\)): <aside>'
+    new: '(passed|failed \(.*\)): (<aside><answer>|<answer><aside>|<answer>)'
+  - why: Progress messages are the answer if neither version has another text.
+    note: Text only in `progress` events or an A2A status was an empty answer
+    kind: response
+    input: ' typed .*(type|aside)=progress'
+    old: 'failed \(empty answer\)'
+    new: '(passed|failed \(.*\)): (<answer>|<aside>|<aside><answer>|<answer><aside>)'
+  - why: If Serin finds no text in the data of either version, it may have missed it. That must not revert a release.
+    note: A case failed if Serin found no text, or the wrong text, in the data of both versions
+    kind: response
+    input: '^responses/(?!.* path$)'
+    old: 'failed \(empty answer\)'
+    new: 'error \(names answerPath\)'
+  - why: If the other data of both versions would pass, Serin may have graded the wrong text.
+    note: A case failed if Serin found no text, or the wrong text, in the data of both versions
+    kind: response
+    input: '^responses/(?!.* path$)'
+    old: 'failed \((icontains|equals) .*\): .+'
+    new: 'error \(names answerPath\)'
+
+  # Timelines of a followed Deployment
+  - why: A revert keeps the commits that have passed the failed step.
+    note: it keeps those that have passed the failed step
+    kind: scenario
+    input: &several-commits ' followed .*(release.*release|two_commits)'
+    old: 'Serin pushes: roll back shop/bot to .*|\+ +PROMPT: .*'
+    new: 'Serin pushes: roll back shop/bot to .*|\+ +PROMPT: Answer in \d+ sentences\.'
+    diverges: true
+  - why: If no test tells several commits apart, a person chooses which one to revert.
+    note: some reverts wait for you
+    kind: scenario
+    input: *several-commits
+    old: 'Serin pushes: roll back shop/bot to .*'
+    new: 'status: auto-rollback: .*; the rollback is not in git yet: no test tells the commits .* apart, .*'
+    diverges: true
+  - why: A reverted candidate loses its traffic before the tool deploys the revert.
+    note: A reverted candidate kept its traffic until your tool deployed the revert
+    kind: scenario
+    input: ' followed .* revert'
+    old: '\(absent\)|status: (step \d|auto-rollback): .*'
+    new: 'status: roll(ed|ing) back: the version was removed from the manifest; waiting for your deployment tool .*|available pods: stable \d x \S+ \(\S+\)'
+    diverges: true
+  - why: A failed candidate keeps serving while stable gives no answer.
+    note: A failed candidate was rolled back to a broken stable version
+    kind: scenario
+    input: ' followed .* stable_fails'
+    old: 'Serin pushes: roll back shop/bot to .*'
+    new: 'available pods: candidate .*|status: step 2: analysis smoke: failed, and not rolled back: .*'
+    diverges: true
+
+  # Files that `serin init` writes
+  - why: A pause without a live metric only delays the release.
+    note: "`serin init` wrote a pause of ten minutes"
+    kind: example
+    input: ^serin init
+    place: \.pause\.duration$
+    old: '"10m"'
+    new: '"1m"'
+  - why: "`serin init` turns on the new opt-in checks, and the permission that they need."
+    unnoticed: The command writes new files, and existing manifests keep their behaviour.
+    kind: example
+    input: ^serin init
+    place: \.(conversation\.confirm|follow\.checkRelease|rbac\.statefulSets)$
+    old: \(absent\)
+    new: "true"
+
+  # Objects
+  - why: Argo CD shows stable's pods and health if stable has the tracking id or label of the Deployment.
+    note: Argo CD showed no pods, and stable outlived a deleted Application
+    kind: cluster
+    input: ^argo-cd
+    place: ^Deployment/bot-stable\.metadata\.(annotations\.argocd\.argoproj\.io/tracking-id|labels\.app\.kubernetes\.io/instance)$
+    old: \(absent\)
+    new: '"bot(:apps/Deployment:argo-cd/bot)?"'
+  - why: Admission policies can require the app's labels on all objects.
+    unnoticed: The values differ from the app's, so no selector of the app matches these objects.
+    kind: cluster
+    place: \.metadata\.labels\.app\.kubernetes\.io/(instance|managed-by)$
+    old: \(absent\)
+    new: '"(bot-serin|omnia-operator)"'
