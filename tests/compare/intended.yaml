@@ -98,6 +98,13 @@
     place: ^Deployment/bot-stable\.metadata\.(annotations\.argocd\.argoproj\.io/tracking-id|labels\.app\.kubernetes\.io/instance)$
     old: \(absent\)
     new: '"bot(:apps/Deployment:argo-cd/bot)?"'
+  - why: Argo CD shows the candidate below the Deployment, if that is its second owner.
+    note: Argo CD showed no pods, and stable outlived a deleted Application
+    kind: cluster
+    input: ^argo-cd
+    place: ^Deployment/bot-canary\.metadata\.ownerReferences\[1\]\.(apiVersion|kind|name|uid)$
+    old: \(absent\)
+    new: '"(apps/v1|Deployment|bot|UID)"'
   - why: Admission policies can require the app's labels on all objects.
     unnoticed: The values differ from the app's, so no selector of the app matches these objects.
     kind: cluster
