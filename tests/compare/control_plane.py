@@ -1,6 +1,7 @@
 """A real control plane on the loopback interface. It has no nodes, so `update_pods` writes the status of pods."""
 
 import json
+import random
 import socket
 import ssl
 import subprocess
@@ -8,7 +9,7 @@ import time
 import urllib.error
 import urllib.request
 from collections.abc import Callable, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
@@ -22,6 +23,9 @@ BROKEN_TAG = "broken"
 
 # Enough for a busy machine. The usual wait is a few seconds.
 DEADLINE_SECONDS = 120
+
+# Below the ephemeral ports, which a mock or a client could take before the server listens.
+UNUSED_PORTS = iter(random.sample(range(20000, 32000), 100))
 
 Object = dict[str, Any]
 
@@ -145,8 +149,10 @@ def running_status(pod: Object) -> Object:
 
 
 def free_port() -> int:
-    with socket.create_server(("127.0.0.1", 0)) as server:
-        return int(server.getsockname()[1])
+    for port in UNUSED_PORTS:
+        with suppress(OSError), socket.create_server(("127.0.0.1", port)):
+            return port
+    raise RuntimeError("no free port found")
 
 
 def wait_until(condition: Callable[[], bool]) -> bool:
