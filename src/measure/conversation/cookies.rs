@@ -10,6 +10,10 @@ use reqwest::header::{COOKIE, HeaderMap, HeaderValue, SET_COOKIE};
 pub(super) struct Cookies(BTreeMap<String, String>);
 
 impl Cookies {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     pub(super) fn values(&self) -> impl Iterator<Item = &String> {
         self.0.values()
     }

@@ -62,6 +62,17 @@ pub(super) struct LoginGrant {
     pub(super) cookies: Cookies,
 }
 
+impl LoginGrant {
+    fn is_same_login(&self, other: &Self) -> bool {
+        if self.token.is_some() { self.token == other.token } else { self == other }
+    }
+
+    /// `None`: it has no token.
+    fn without_cookies(&self) -> Option<Self> {
+        Some(Self { token: Some(self.token.clone()?), cookies: Cookies::default() })
+    }
+}
+
 /// The OAuth tokens of all measurements until they expire, by a digest of their request. Identity
 /// providers limit the number of tokens, or charge for them.
 #[derive(Default)]
@@ -154,20 +165,24 @@ impl AgentLogin {
         expired: Option<&LoginGrant>,
     ) -> Option<Result<LoginGrant, LoginError>> {
         let mut last = line.server.last_login.lock().await;
-        let is_reusable = match &*last {
-            Some(Ok(grant)) if Some(grant) == expired => false,
-            // Apps keep the history in a cookie's session, so each case needs its own.
-            Some(Ok(LoginGrant { token: None, .. })) => line.is_probe(),
+        // The token of another case, for an app that cannot give each case a session.
+        let mut shared = None;
+        match &*last {
+            Some(Ok(grant)) if expired.is_some_and(|expired| grant.is_same_login(expired)) => {}
+            Some(Ok(grant)) if grant.cookies.is_empty() || line.is_probe() => return last.clone(),
+            // Apps keep the history in a cookie's session, so each case needs its own login.
+            Some(Ok(grant)) => shared = grant.without_cookies(),
             // Repeating a wrong password could lock the account.
-            Some(Ok(_) | Err(LoginError::Refused(_))) => true,
-            Some(Err(LoginError::OfAgent(_) | LoginError::OfIdentityProvider(_))) | None => false,
-        };
-        if !is_reusable {
-            *last = Some(match &self.credentials.oauth {
-                Some(client) => self.oauth_grant(client, expired).await.map_err(LoginError::OfIdentityProvider),
-                None => self.log_in(line, self.request.as_ref()?).await,
-            });
+            Some(Err(LoginError::Refused(_))) => return last.clone(),
+            Some(Err(LoginError::OfAgent(_) | LoginError::OfIdentityProvider(_))) | None => {}
         }
+        *last = Some(match (&self.credentials.oauth, shared) {
+            (Some(client), _) => self.oauth_grant(client, expired).await.map_err(LoginError::OfIdentityProvider),
+            // The newer login has probably ended this one. Another login would end that in turn.
+            (None, Some(shared)) if expired.is_some() => Ok(shared),
+            // The app may limit the number of logins.
+            (None, shared) => self.log_in(line, self.request.as_ref()?).await.or_else(|error| shared.ok_or(error)),
+        });
         last.clone()
     }
 
@@ -203,7 +218,7 @@ impl AgentLogin {
         cookies.store(response.headers());
         self.issued.lock().extend(cookies.values().filter(|value| value.len() >= SHORTEST_SESSION_COOKIE).cloned());
         let Some(path) = &login.token_path else {
-            if cookies == Cookies::default() {
+            if cookies.is_empty() {
                 let why = "the response sets no cookie; check the password, or set `tokenPath`";
                 return Err(LoginError::Refused(why.to_owned()));
             }

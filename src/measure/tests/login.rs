@@ -156,7 +156,60 @@ async fn each_case_gets_the_token_and_the_cookie_of_a_login_that_has_moved() {
     })
     .await;
     assert_eq!(agent(&server, &server, TOKEN_LOGIN, "Hi").measure().await.unwrap().passed, 3);
-    assert_eq!(logins(&server).len(), 2);
+    assert_eq!(logins(&server).len(), 6, "two requests for each case");
+}
+
+/// An app whose login also starts a session with its own history. It greets in the first two turns
+/// of a session, and in a request without one. `refuses` gets the number of each login, from 1.
+async fn app_with_sessions(refuses: fn(usize) -> bool) -> TestServer {
+    let turns = parking_lot::Mutex::new(Vec::<usize>::new());
+    TestServer::start(None, move |request| {
+        let mut turns = turns.lock();
+        if request.starts_with("POST /login") {
+            if refuses(turns.len() + 1) {
+                return json_response("429 Too Many Requests\r\nretry-after: 0", &json!({}));
+            }
+            turns.push(0);
+            let status = format!("200 OK\r\nset-cookie: s=hush-session-{}", turns.len() - 1);
+            return json_response(&status, &json!({"access_token": "hush-grant"}));
+        }
+        let session = (0..turns.len()).find(|number| request.contains(&format!("s=hush-session-{number}")));
+        let Some(session) = session else { return completion("Hi") };
+        turns[session] += 1;
+        completion(if turns[session] <= 2 { "Hi" } else { "As I said" })
+    })
+    .await
+}
+
+#[tokio::test]
+async fn cases_share_no_session_that_comes_with_a_token_even_if_the_app_limits_logins() {
+    for refuses in [|_| false, |login| login > 1] {
+        let server = app_with_sessions(refuses).await;
+        assert_eq!(agent(&server, &server, TOKEN_LOGIN, "Hi").measure().await.unwrap().passed, 3);
+    }
+}
+
+#[tokio::test]
+async fn cases_share_the_token_if_a_login_ends_the_earlier_sessions() {
+    let count = AtomicUsize::new(0);
+    let server = TestServer::start(None, move |request| {
+        if request.starts_with("POST /login") {
+            let number = count.fetch_add(1, Ordering::SeqCst) + 1;
+            let status = format!("200 OK\r\nset-cookie: refresh=hush-cookie-{number}");
+            json_response(&status, &json!({"access_token": format!("hush-grant-{number}.")}))
+        } else if request.contains(&format!("hush-grant-{}.", count.load(Ordering::SeqCst))) {
+            completion("Hi")
+        } else {
+            json_response("401 Unauthorized", &json!({}))
+        }
+    })
+    .await;
+    let cases = "{turns: [{message: a}, {message: b}]},".repeat(40);
+    let fields = format!("{TOKEN_LOGIN} secretRef: {{name: bot}}, concurrency: 8, tests: [{cases}]");
+    let mut parallel = Agent::new(&server.url, &server.url, &fields);
+    parallel.credentials = agent(&server, &server, TOKEN_LOGIN, "Hi").credentials;
+    assert_eq!(parallel.measure().await.unwrap().passed, 40);
+    assert!(logins(&server).len() < 20, "{}", logins(&server).len());
 }
 
 #[tokio::test]
