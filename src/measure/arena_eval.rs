@@ -34,6 +34,11 @@ const MAX_OFFSET: usize = 10_000;
 /// How many failed sessions are named.
 const MAX_NAMED: usize = 5;
 
+/// How PromptKit's explanation begins if its judge is missing, fails, or replies with no JSON. It
+/// then reports a score of 0 or 0.5, and no error.
+const JUDGE_FAILURES: [&str; 5] =
+    ["judge error: ", "judge_provider ", "judge_targets ", "no judge targets", "Could not parse judge response"];
+
 /// The scores of one session, and the time of the first.
 struct SessionScores {
     side: AgentSide,
@@ -60,6 +65,7 @@ pub(super) async fn measure(
     })
     .await?;
     let (mut by_session, mut failed) = (BTreeMap::<String, SessionScores>::new(), BTreeMap::new());
+    let mut unscored = 0;
     let of_evaluation = [("namespace", api.namespace.as_str()), ("agentName", &api.agent), ("evalId", evaluation)];
     // The newest come first.
     let results = list(client, api, "eval-results", "results", &of_evaluation, |result| {
@@ -67,6 +73,10 @@ pub(super) async fn measure(
         let is_new = api.since <= at;
         let session = result["sessionId"].as_str().unwrap_or_default();
         if let Some(&side) = sides.get(session).filter(|_| is_new) {
+            if has_failed_judge(result) {
+                unscored += usize::from(side == AgentSide::Candidate);
+                return true;
+            }
             if let Some(score) = result["score"].as_f64() {
                 let known =
                     by_session.entry(session.to_owned()).or_insert(SessionScores { side, at, scores: Vec::new() });
@@ -83,12 +93,18 @@ pub(super) async fn measure(
     .await?;
     let of_candidate = || by_session.values().filter(|it| it.side == AgentSide::Candidate).map(|it| &it.scores);
     let scores: Vec<f64> = of_candidate().flatten().copied().collect();
+    let unscored = (unscored > 0)
+        .then(|| format!("the evaluation failed to score {}; check its judge", counted(unscored, "result")));
     if scores.is_empty() {
-        return Err(NoValue::without_data(format!("evaluation {evaluation:?} has no score for the candidate yet")));
+        let why = format!("evaluation {evaluation:?} has no score for the candidate yet");
+        return Err(match unscored {
+            Some(cause) => format!("{why}: {cause}").into(),
+            None => NoValue::without_data(why),
+        });
     }
     let is_cut = [sessions, results].contains(&Listed::UpToLimit);
     let cut = is_cut.then(|| format!("only the newest {} sessions and results count", MAX_OFFSET + PAGE));
-    let warnings = cut.into_iter().chain(name_failed(&failed, explanations)).collect();
+    let warnings = cut.into_iter().chain(unscored).chain(name_failed(&failed, explanations)).collect();
     let measured = MeasuredValue { value: parse_value(&average(&scores).to_string())?, warnings };
     let samples = Samples::of_scores(of_candidate().map(|scores| average(scores)));
     let scored = |it: &SessionScores| {
@@ -98,13 +114,40 @@ pub(super) async fn measure(
     Ok(Observation { measured, details: MeasuredDetails { samples, sessions, ..MeasuredDetails::default() } })
 }
 
+/// Whether the score of a `result` says nothing about the session.
+fn has_failed_judge(result: &Value) -> bool {
+    let details = &result["details"];
+    let explanation = details["explanation"].as_str().unwrap_or_default();
+    details["error"].as_str().is_some_and(|error| !error.is_empty())
+        || JUDGE_FAILURES.iter().any(|start| explanation.starts_with(start))
+}
+
 #[expect(clippy::cast_precision_loss, reason = "there are at most 10000 scores")]
 fn average(scores: &[f64]) -> f64 {
     scores.iter().sum::<f64>() / scores.len() as f64
 }
 
+/// Why a request to session-api has failed.
+pub(crate) enum SessionApiError {
+    /// It has refused the token.
+    Denied(String),
+    Other(String),
+}
+
+impl From<String> for SessionApiError {
+    fn from(why: String) -> Self {
+        Self::Other(why)
+    }
+}
+
+impl From<SessionApiError> for NoValue {
+    fn from((SessionApiError::Denied(why) | SessionApiError::Other(why)): SessionApiError) -> Self {
+        why.into()
+    }
+}
+
 /// Requests the first page of sessions.
-pub(super) async fn check(client: &HttpClient, api: &SessionApi) -> Result<(), String> {
+pub(super) async fn check(client: &HttpClient, api: &SessionApi) -> Result<(), SessionApiError> {
     list(client, api, "sessions", "sessions", &[("namespace", &api.namespace)], |_| false).await.map(drop)
 }
 
@@ -141,7 +184,7 @@ async fn list(
     field: &str,
     parameters: &[(&str, &str)],
     mut take: impl FnMut(&Value) -> bool + Send,
-) -> Result<Listed, String> {
+) -> Result<Listed, SessionApiError> {
     let mut url = parse_url(&format!("{}/api/v1/{path}", api.url.trim_end_matches('/')))?;
     for offset in (0..=MAX_OFFSET).step_by(PAGE) {
         let page = [("limit", PAGE.to_string()), ("offset", offset.to_string())];
@@ -151,7 +194,7 @@ async fn list(
             Some(Value::Array(items)) => items.as_slice(),
             // An empty list.
             Some(Value::Null) => &[],
-            _ => return Err(format!("{} is not a session-api: the response has no {field}", api.url)),
+            _ => return Err(format!("{} is not a session-api: the response has no {field}", api.url).into()),
         };
         if !items.iter().all(&mut take) || page["hasMore"] != true {
             return Ok(Listed::All);
@@ -160,11 +203,13 @@ async fn list(
     Ok(Listed::UpToLimit)
 }
 
-async fn get(client: &HttpClient, api: &SessionApi, url: &Url) -> Result<Value, String> {
+async fn get(client: &HttpClient, api: &SessionApi, url: &Url) -> Result<Value, SessionApiError> {
     let request = |client: &reqwest::Client| client.get(url.clone()).bearer_auth(&api.token);
     let response = client.send(url, None, TIMEOUT, request).await?;
     let answer = response.check_status().and_then(|()| response.json());
-    answer.map_err(|why| format!("session-api at {}: {why}", api.url))
+    let is_denied = matches!(response.status.as_u16(), 401 | 403);
+    let error = if is_denied { SessionApiError::Denied } else { SessionApiError::Other };
+    answer.map_err(|why| error(format!("session-api at {}: {why}", api.url)))
 }
 
 impl SessionApi {

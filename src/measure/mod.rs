@@ -48,6 +48,7 @@ use crate::text::{one_line, shorten};
 pub use crate::released::measure::{MetricScript, MetricSource};
 pub use access::MeasurementAccess;
 pub use addresses::MetadataServices;
+pub(crate) use arena_eval::SessionApiError;
 pub(crate) use connections::open_connections;
 pub use conversation::{FailedAnswers, FinishedConversations};
 pub use credentials::Credentials;
@@ -147,7 +148,14 @@ impl HttpMetricSource {
     /// # Errors
     /// If not.
     pub async fn check_session_api(&self, api: &SessionApi) -> Result<(), String> {
-        arena_eval::check(&self.client, api).await.map_err(|why| shorten(&one_line(&api.mask(&why)), MAX_TEXT))
+        self.ask_session_api(api).await.map_err(|error| NoValue::from(error).into())
+    }
+
+    pub(crate) async fn ask_session_api(&self, api: &SessionApi) -> Result<(), SessionApiError> {
+        arena_eval::check(&self.client, api).await.map_err(|error| match error {
+            SessionApiError::Other(why) => SessionApiError::Other(shorten(&one_line(&api.mask(&why)), MAX_TEXT)),
+            denied @ SessionApiError::Denied(_) => denied,
+        })
     }
 
     pub(crate) async fn take(

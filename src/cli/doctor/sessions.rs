@@ -8,7 +8,7 @@ use crate::clock::{Clock as _, SystemClock};
 use crate::cluster::ClusterReader as _;
 use crate::cluster::api_server::ApiServer;
 use crate::manifest::Namespaces;
-use crate::measure::{HttpMetricSource, MetadataServices, SessionApi};
+use crate::measure::{HttpMetricSource, MetadataServices, SessionApi, SessionApiError};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::agent::observe::WORKSPACE_NAMESPACE;
 use crate::settings::Environment;
@@ -46,14 +46,21 @@ async fn ask(workspace: &Object, namespace: &str, token: &str) -> Vec<DoctorChec
             agent: String::new(),
             since: SystemClock.now(),
         };
-        checks.push(match HttpMetricSource::new(MetadataServices::Refused).check_session_api(&api).await {
+        checks.push(match HttpMetricSource::new(MetadataServices::Refused).ask_session_api(&api).await {
             Ok(()) => DoctorCheck::ok("sessions", format!("Workspace {}: {url} answers", workspace.name())),
-            Err(_) if Environment::of_process().pod_namespace.is_none() => DoctorCheck::unknown(
+            Err(SessionApiError::Denied(why)) => DoctorCheck::failed(
                 "sessions",
-                format!("Workspace {}: only pods reach {url}", workspace.name()),
-                "run `serin doctor` in the pod of Serin",
+                format!("Workspace {}: {why}", workspace.name()),
+                format!("session-api must accept the ServiceAccount {namespace}/{SESSIONS_ACCOUNT}"),
             ),
-            Err(why) => DoctorCheck::failed(
+            Err(SessionApiError::Other(why)) if Environment::of_process().pod_namespace.is_none() => {
+                DoctorCheck::unknown(
+                    "sessions",
+                    format!("Workspace {}: {why}", workspace.name()),
+                    "the URL may work only in the cluster; run `serin doctor` in the pod of Serin",
+                )
+            }
+            Err(SessionApiError::Other(why)) => DoctorCheck::failed(
                 "sessions",
                 format!("Workspace {}: {why}", workspace.name()),
                 "a NetworkPolicy must admit the pods of Serin; the chart has one for each Workspace in `workspaces`",

@@ -119,6 +119,26 @@ async fn a_missing_score_is_an_error_and_a_score_of_zero_is_not() {
 }
 
 #[tokio::test]
+async fn a_failed_judge_gives_no_score() {
+    let sessions = || vec![session("a", "candidate"), session("b", "candidate")];
+    for (given, details) in [
+        (json!(0), json!({"explanation": "judge error: 429 Too Many Requests"})),
+        (json!(0), json!({"explanation": "judge_provider not found in metadata"})),
+        (json!(0.5), json!({"explanation": "Could not parse judge response"})),
+        (json!(0), json!({"error": "invalid parameter"})),
+        (Value::Null, json!({"error": "timeout"})),
+    ] {
+        let mut unjudged = result("b", given, false);
+        unjudged["details"] = details;
+        let server = session_api(sessions(), vec![result("a", json!(1), true), unjudged.clone()]).await;
+        let warning = "the evaluation failed to score 1 result; check its judge";
+        assert_eq!(score(&server, "secret").await, Ok((1.0, vec![warning.to_owned()])));
+        let error = score(&session_api(sessions(), vec![unjudged]).await, "secret").await.unwrap_err();
+        assert!(error.contains("has no score") && error.ends_with(warning), "{error}");
+    }
+}
+
+#[tokio::test]
 async fn all_pages_are_read_until_the_results_are_too_old() {
     let sessions = (0..250).map(|i| session(&format!("s{i:03}"), "candidate")).collect();
     let mut results: Vec<Value> = (0..250).map(|i| result(&format!("s{i:03}"), json!(1), i % 10 > 0)).collect();

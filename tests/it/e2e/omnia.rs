@@ -255,7 +255,11 @@ async fn a_candidate_with_a_bad_evaluation_is_rolled_back_and_the_commit_names_t
     assert!(message.starts_with(&format!("roll back {}/{AGENT} from pack 2.0.0", site.namespace)), "{message}");
     assert!(message.contains("- quality: 1 session failed: s3."), "{message}");
 
-    let doctor = doctor(&site, User::Serin, &["-o", "json"]);
+    let check_sessions = || results(&doctor(&site, User::Serin, &["-o", "json"]), "sessions");
     let answers = format!("Workspace of-{}: {} answers", site.namespace, session_api.url());
-    assert_eq!(results(&doctor, "sessions"), [("ok".to_owned(), answers)]);
+    assert_eq!(check_sessions(), [("ok".to_owned(), answers)]);
+
+    session_api.forbid();
+    let [(result, message)] = &check_sessions()[..] else { panic!("one session-api") };
+    assert!(result == "failed" && message.ends_with("HTTP status 403 Forbidden"), "{result}: {message}");
 }

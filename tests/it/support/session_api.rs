@@ -1,9 +1,11 @@
 //! The session-api of Omnia, with the sessions of one rollout.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use axum::Router;
 use axum::extract::Request;
 use axum::http::{StatusCode, header};
-use axum::response::IntoResponse;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::{Value, json};
@@ -11,26 +13,38 @@ use serde_json::{Value, json};
 use super::http_server::HttpServer;
 
 /// A running session-api. Dropping it stops it.
-pub(crate) struct SessionApi(HttpServer);
+pub(crate) struct SessionApi {
+    server: HttpServer,
+    forbids: Arc<AtomicBool>,
+}
 
 impl SessionApi {
     /// Two sessions of stable that have passed, and one of the candidate that has failed. Accepts
     /// only tokens of ServiceAccounts in `namespace`.
     pub(crate) fn start(namespace: &str) -> Self {
         let account = format!("system:serviceaccount:{namespace}:");
-        Self(HttpServer::start(
-            0,
-            None,
-            Router::new().fallback(async move |request: Request| answer(&account, &request)),
-        ))
+        let forbids = Arc::new(AtomicBool::new(false));
+        let is_forbidden = Arc::clone(&forbids);
+        let respond = async move |request: Request| {
+            if is_forbidden.load(Ordering::SeqCst) {
+                return (StatusCode::FORBIDDEN, json!({"error": "forbidden"}).to_string());
+            }
+            answer(&account, &request)
+        };
+        Self { server: HttpServer::start(0, None, Router::new().fallback(respond)), forbids }
+    }
+
+    /// Refuses all further requests.
+    pub(crate) fn forbid(&self) {
+        self.forbids.store(true, Ordering::SeqCst);
     }
 
     pub(crate) fn url(&self) -> String {
-        format!("http://127.0.0.1:{}", self.0.port)
+        format!("http://127.0.0.1:{}", self.server.port)
     }
 }
 
-fn answer(account: &str, request: &Request) -> impl IntoResponse + use<> {
+fn answer(account: &str, request: &Request) -> (StatusCode, String) {
     let token = request.headers().get(header::AUTHORIZATION).and_then(|value| value.to_str().ok()).unwrap_or_default();
     let claims = token.split('.').nth(1).and_then(|claims| URL_SAFE_NO_PAD.decode(claims).ok()).unwrap_or_default();
     let claims: Value = serde_json::from_slice(&claims).unwrap_or_default();
