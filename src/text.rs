@@ -1,6 +1,9 @@
 //! Texts for people: numbers with a noun, tables, long texts, and texts from elsewhere.
 
 use std::fmt::Display;
+use std::sync::LazyLock;
+
+use regex::{Captures, Regex};
 
 /// Replaces control characters. A text from a repository or server could otherwise control the
 /// terminal, look like several lines of a log, or show its characters in another order.
@@ -36,8 +39,8 @@ pub(crate) fn has_same_words(one: &str, other: &str) -> bool {
     one.split_whitespace().filter(is_word).eq(other.split_whitespace().filter(is_word))
 }
 
-/// One line in which git hosts and chats find no name to call, no issue and no address. A space
-/// without a width follows each character that would begin one.
+/// One line in which git hosts and chats find no name to call, no issue, no address and no
+/// `[skip ci]`. A space without a width follows each character that would begin one.
 pub(crate) fn inert(text: &str) -> String {
     let mut result = String::new();
     for c in one_line(text).replace("://", ":\u{200b}//").replace("www.", "www\u{200b}.").chars() {
@@ -46,7 +49,17 @@ pub(crate) fn inert(text: &str) -> String {
         result.push(c);
         result.extend((matches!(c, '@' | '#' | '!' | '<') && !is_in_word).then_some('\u{200b}'));
     }
-    result
+    without_ci_directives(&result)
+}
+
+/// Breaks up `[skip ci]` and its variants. In a commit message, they would keep a pipeline from
+/// deploying the commit.
+pub(crate) fn without_ci_directives(text: &str) -> String {
+    static DIRECTIVE: LazyLock<Regex> = LazyLock::new(|| {
+        Regex::new(r"(?i-u)\[[a-z _-]*(skip|no[ _-]ci)[a-z _-]*\]|\*\*\*NO_CI").expect("a valid pattern")
+    });
+    let break_up = |found: &Captures<'_>| format!("{}\u{200b}{}", &found[0][..1], &found[0][1..]);
+    DIRECTIVE.replace_all(text, break_up).into_owned()
 }
 
 /// Backticks that no run of them in `text` can end, at least `least`.
@@ -137,5 +150,12 @@ mod tests {
         assert_eq!(code_cell("a`` | @all\n<b>"), "``` a`` \u{2223} @all <b> ```");
         assert_eq!(code_block("a\n```\n/merge\r\n"), "````text\na\n```\n/merge\n````");
         assert_eq!(inert("bot@sha256:1 @all #1 http://a").replace('\u{200b}', "_"), "bot@sha256:1 @_all #_1 http:_//a");
+    }
+
+    #[test]
+    fn no_text_skips_a_pipeline() {
+        let text = inert("[skip ci] [CI  Skip] [no ci] [skip-ci] [actions skip] ***NO_CI*** result[0] [a]");
+        let guarded = "[_skip ci] [_CI Skip] [_no ci] [_skip-ci] [_actions skip] *_**NO_CI*** result[0] [a]";
+        assert_eq!(text.replace('\u{200b}', "_"), guarded);
     }
 }

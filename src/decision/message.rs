@@ -4,6 +4,7 @@ use crate::api::PromptPackRef;
 use crate::api::Version;
 use crate::git::CommitMessage;
 use crate::ids::{AgentKey, ClusterName};
+use crate::text::without_ci_directives;
 
 use super::by_hand::{ManualEdit, ManualOutcome, Progress};
 use super::{AnalysisPlace, Decision, MetricSummary, Outcome};
@@ -53,7 +54,7 @@ fn with_subject(subject: &str, decision: &Decision, cluster: &ClusterName) -> St
     });
     let headers = ["Step", "Metric", "Condition", "Passed", "Failed", "Last value"];
     let message = message.list(step_log).table(headers, &rows.collect::<Vec<_>>());
-    message.list(&MetricSummary::warnings(metrics)).trailers(&trailers.collect::<Vec<_>>())
+    without_ci_directives(&message.list(&MetricSummary::warnings(metrics)).trailers(&trailers.collect::<Vec<_>>()))
 }
 
 /// Only the version of `stable` if `candidate` is of the same pack, otherwise its pack and version.
@@ -156,6 +157,13 @@ mod tests {
         Rollout-Stable: support-pack 1.0.0
         Rollout-Cluster: prod
         "#);
+    }
+
+    #[test]
+    fn no_quote_keeps_a_pipeline_from_deploying_a_decision() {
+        let mut decision = decision(Outcome::RolledBack(RollbackReason::PodUnhealthy));
+        decision.step_log = vec!["the pod says [skip ci]".to_owned()];
+        assert!(commit_message(&decision, &cluster()).contains("the pod says [\u{200b}skip ci]"));
     }
 
     #[test]

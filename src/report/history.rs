@@ -462,6 +462,5 @@ fn loss_line(case: &ComparedCase) -> String {
         }
         None => format!("Lost \"{}\".", case.name),
     };
-    // `[skip ci]` in an answer would keep a pipeline from deploying the revert.
-    inert(&line).replace('[', "[\u{200b}")
+    inert(&line)
 }
