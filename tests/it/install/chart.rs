@@ -152,6 +152,21 @@ fn an_installation_for_some_namespaces_has_no_right_in_the_others() {
     }
 }
 
+#[test]
+#[ignore = "needs Helm"]
+fn two_installations_with_the_same_name_share_no_object_in_the_namespace_of_their_tool() {
+    let names = |namespace: &str| {
+        let values =
+            format!("--set=settings.kubernetes.namespaces={{{namespace}}},settings.defaults.toolNamespaces={{gitops}}");
+        let mut objects = objects(&render(&[&values, &format!("--namespace={namespace}")]).unwrap());
+        objects.retain(|object| object["metadata"]["namespace"] == "gitops");
+        assert_eq!(objects[1]["roleRef"]["name"], objects[0]["metadata"]["name"]);
+        Vec::from_iter(objects.iter().map(|object| object["metadata"]["name"].as_str().unwrap().to_owned()))
+    };
+    assert_eq!(names("serin"), ["serin-tools"; 2]);
+    assert_eq!(names("shop"), ["serin-tools-shop"; 2]);
+}
+
 pub(super) fn copy_of_chart() -> PathBuf {
     let copy = scratch("chart").join("serin");
     let copied = std::process::Command::new("cp").arg("-r").args([chart(), copy.clone()]).status().unwrap();

@@ -250,11 +250,14 @@ rules:
 {{- range $feature, $namespaces := $features }}
 {{- range $namespace := $namespaces }}
 {{- $scope := ternary "" "Cluster" (ne $namespace "") }}
+{{- $name := print $.Release.Name "-" $feature }}
+{{- /* Installations share the namespace of their tool, and can have the same release name. */}}
+{{- if and (eq $feature "tools") (ne $.Release.Name $.Release.Namespace) }}{{ $name = print $name "-" $.Release.Namespace }}{{ end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: {{ $scope }}Role
 metadata:
-  name: {{ $.Release.Name }}-{{ $feature }}
+  name: {{ $name }}
   {{- with $namespace }}
   namespace: {{ . }}
   {{- end }}
@@ -265,7 +268,7 @@ rules:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: {{ $scope }}RoleBinding
 metadata:
-  name: {{ $.Release.Name }}-{{ $feature }}
+  name: {{ $name }}
   {{- with $namespace }}
   namespace: {{ . }}
   {{- end }}
@@ -273,7 +276,7 @@ metadata:
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: {{ $scope }}Role
-  name: {{ $.Release.Name }}-{{ $feature }}
+  name: {{ $name }}
 subjects:
   - kind: ServiceAccount
     name: {{ $.Release.Name }}
