@@ -275,7 +275,7 @@ spec:
                                     additionalProperties: { type: string }
                                   body: { x-kubernetes-preserve-unknown-fields: true, description: "The JSON request body for each turn. Supports {{message}}, {{history}}, {{conversationId}}, {{turnId}} and {{args.<name>}} placeholders." }
                                   form: &form # not in Omnia
-                                    description: The fields of a URL-encoded form, which replaces body. Supports the same placeholders.
+                                    description: The fields of a form, which replaces body. It is URL-encoded, unless the header content-type is multipart/form-data. Supports the same placeholders.
                                     type: object
                                     x-kubernetes-preserve-unknown-fields: true
                                   historyItems: # not in Omnia
