@@ -231,6 +231,9 @@ pub fn sources_config(lease: &str) -> String {
     format!("{lease}-sources")
 }
 
+/// A key in that ConfigMap. Its Serin has turned off leader election, and no longer updates it.
+pub(crate) const ABANDONED_KEY: &str = "abandoned";
+
 /// The name of the Secret with the signing keys of the OIDC issuer that an agent accepts.
 pub fn signing_keys(agent: &str) -> String {
     format!("agent-{agent}-oidc-jwks")

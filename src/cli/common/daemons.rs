@@ -5,8 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::join_all;
 use jiff::Timestamp;
+use serde_json::Value;
 
-use crate::api::names::{SOURCE_LABEL, SOURCES_LABEL, sources_config};
+use crate::api::names::{ABANDONED_KEY, SOURCE_LABEL, SOURCES_LABEL, sources_config};
 use crate::chain::Chain;
 use crate::cli::common::selection::Selection;
 use crate::clock::{Clock, SystemClock};
@@ -43,6 +44,8 @@ struct SerinState {
     stopped_at: Option<Timestamp>,
     /// Whether its last pod has given the Lease up or let it expire. `stopped_at` follows later.
     has_resigned: bool,
+    /// Whether it now runs without leader election, and so publishes no state.
+    is_abandoned: bool,
 }
 
 impl SerinStates {
@@ -66,7 +69,11 @@ impl SerinStates {
             let lease = ObjectKey::new(Kind::LEASE, config.namespace(), name);
             // Without the right to read the Lease, nobody can tell.
             let lease = server.get(&lease).await.ok().flatten();
-            SerinState::new(config, lease.as_deref(), now)
+            let state = SerinState::new(config, lease.as_deref(), now)?;
+            let is_marked = config.at("/data")?[ABANDONED_KEY].is_string();
+            let is_abandoned = state.stopped_at.is_some()
+                && (is_marked || has_turned_off_lease(server, config.namespace(), name).await);
+            Some(if is_abandoned { state.abandoned() } else { state })
         });
         let found: Vec<SerinState> = join_all(states).await.into_iter().flatten().collect();
         let watched: BTreeSet<&String> = found.iter().flat_map(|state| &state.sources.namespaces).collect();
@@ -158,10 +165,22 @@ impl SerinState {
             records: records.unwrap_or_default(),
             stopped_at,
             has_resigned: lease.is_some_and(|lease| !is_held(lease, now)),
+            is_abandoned: false,
         })
     }
 
+    /// Keeps only the namespaces, which a user with limited permissions needs to find the agents.
+    fn abandoned(self) -> Self {
+        Self { sources: SourcesStatus { sources: Vec::new(), ..self.sources }, is_abandoned: true, ..self }
+    }
+
     fn warnings(&self) -> Vec<String> {
+        if self.is_abandoned {
+            let namespace = &self.namespace;
+            return vec![format!(
+                "cannot check whether Serin in namespace {namespace} is running, because it has no Lease"
+            )];
+        }
         let stopped = self.stopped_at.map(|at| {
             let (namespace, at) = (&self.namespace, absolute(at));
             format!(
@@ -171,6 +190,17 @@ impl SerinState {
         });
         stopped.into_iter().chain(self.sources.sources.iter().flat_map(SourceStatus::warnings)).collect()
     }
+}
+
+/// Whether the chart's settings say that nobody renews this `lease` any more. Such an installation
+/// may lack the permission to mark its old state.
+async fn has_turned_off_lease(server: &ApiServer, namespace: &str, lease: &str) -> bool {
+    let of_chart = server.list_labelled(&Kind::CONFIG_MAP, Some(namespace), ("app.kubernetes.io/name", "serin")).await;
+    of_chart.unwrap_or_default().iter().any(|config| {
+        let text = config.text("/data/serin.yaml").unwrap_or_default();
+        let settings: Value = serde_saphyr::from_str(text).unwrap_or_default();
+        settings["lease"]["enabled"] == false && settings["lease"]["name"].as_str().unwrap_or("serin") == lease
+    })
 }
 
 fn is_held(lease: &Object, now: Timestamp) -> bool {

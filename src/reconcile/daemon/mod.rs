@@ -252,7 +252,11 @@ impl Daemon {
 
     /// Publishes the state of the sources for `serin status` when it has changed.
     async fn publish_sources(self: Arc<Self>) {
-        let Some(lease) = &self.lease else { return };
+        let Some(lease) = &self.lease else {
+            // After an error, `serin status` finds the same fact in the chart's settings.
+            let _ = self.controller.abandon_published_sources(&Leading::alone()).await;
+            return;
+        };
         let mut published = None;
         loop {
             tokio::time::sleep(SOURCES_INTERVAL).await;

@@ -177,6 +177,30 @@ async fn a_push_without_effect_is_reported() {
     let stopped = format!("warning: Serin in namespace {} has not been running since ", site.namespace);
     let stderr = status(&[]).stderr;
     assert!(stderr.starts_with(&stopped), "{stderr}");
+
+    // Without leader election, the chart's pod may lack the permission to mark its old state.
+    let labels = json!({"app.kubernetes.io/name": "serin"});
+    let mut settings =
+        json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "serin", "labels": labels}});
+    for (lease, is_stopped) in [("enabled: false", false), ("name: other, enabled: false", true), ("", true)] {
+        settings["data"] = json!({"serin.yaml": format!("lease: {{{lease}}}")});
+        site.apply("configmaps", &settings, "helm").await;
+        assert_eq!(status(&[]).stderr.starts_with(&stopped), is_stopped, "{lease}");
+    }
+
+    let [repo, namespace] = [format!("--repo={}", site.repo()), format!("--default-namespace={}", site.namespace)];
+    site.start_with_flags(&[&repo, &namespace, "--no-lease"]).await;
+    let unknown = format!(
+        "warning: cannot check whether Serin in namespace {} is running, because it has no Lease\n",
+        site.namespace
+    );
+    site.until("the old state is marked", || async { status(&[]).stderr == unknown }).await;
+    site.terminate().await;
+    site.start().await;
+    site.until("a leader has removed the mark", || async {
+        site.get("configmaps", "serin-sources").await.unwrap()["data"]["abandoned"].is_null()
+    })
+    .await;
 }
 
 #[tokio::test]
