@@ -30,6 +30,11 @@ pub(crate) fn to_yaml<T: Serialize + ?Sized>(data: &T) -> Result<String, Failure
     serde_saphyr::to_string(&value).map_err(Failure::internal)
 }
 
+/// Renders a test report for CI systems. quick-junit keeps two characters that XML forbids.
+pub(crate) fn to_junit(report: &quick_junit::Report) -> Result<String, Failure> {
+    Ok(report.to_string().map_err(Failure::internal)?.replace(['\u{fffe}', '\u{ffff}'], "\u{fffd}"))
+}
+
 /// Moves to the top left corner of a terminal and clears it.
 pub(crate) const CLEAR: &str = "\u{1b}[H\u{1b}[2J";
 

@@ -1,7 +1,8 @@
 //! The results of `serin eval`, as text, JSON, JUnit and HTML.
 
 use std::fmt::Write as _;
-use std::fs;
+use std::fs::File;
+use std::io::{self, BufWriter, Write as _};
 use std::path::Path;
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ use crate::api::analysis::Metric;
 use crate::api::analysis::verdict::rounded;
 use crate::cli::common::paint::Paint;
 use crate::cli::exit::{ExitStatus, Failure};
-use crate::cli::output::{print_note, print_result, to_json};
+use crate::cli::output::{print_note, print_result, to_json, to_junit};
 use crate::ids::MetricValue;
 use crate::measure::conversation::without_shared_errors;
 use crate::rollout::input::measurement::Measurement;
@@ -254,10 +255,17 @@ impl EvalReport {
         if let Some(file) = report {
             let failure =
                 |error| Failure::message(ExitStatus::Internal, format!("cannot write {}: {error}", file.display()));
-            fs::write(file, self.page().html()).map_err(failure)?;
+            self.write_page(file).map_err(failure)?;
             print_note(&format!("wrote {}", file.display()));
         }
         Ok(self.status())
+    }
+
+    /// Writes the page piece by piece, because it can be several times as large as all answers.
+    fn write_page(&self, file: &Path) -> io::Result<()> {
+        let mut writer = BufWriter::new(File::create(file)?);
+        write!(writer, "{}", self.page())?;
+        writer.flush()
     }
 
     fn page(&self) -> ReportPage {
@@ -300,6 +308,6 @@ impl EvalReport {
     fn junit(&self) -> Result<String, Failure> {
         let mut report = Report::new(self.template.as_str());
         report.add_test_suites(self.metrics.iter().map(MetricReport::suite));
-        report.to_string().map_err(Failure::internal)
+        to_junit(&report)
     }
 }

@@ -42,12 +42,6 @@ impl ReportVerdict {
     }
 }
 
-impl ReportPage {
-    pub(crate) fn html(&self) -> String {
-        self.render().expect("the templates only write to a string")
-    }
-}
-
 fn script_digest() -> String {
     STANDARD.encode(Sha256::digest(SCRIPT))
 }

@@ -318,3 +318,58 @@ fn check_suggests_confirm_until_a_template_sets_it() {
     edit(&directory, "templates.yaml", "          testsFrom:", "          confirm: false\n          testsFrom:");
     assert!(!suggests());
 }
+
+#[test]
+fn a_junit_report_has_no_character_that_xml_forbids() {
+    let (_server, url) = saying("No\u{fffe} idea\u{ffff}");
+    let report = eval(&manifests(), &["smoke", "--url", &url, "-o", "junit"]).stdout;
+    assert!(report.contains("No\u{fffd} idea\u{fffd}") && !report.contains(['\u{fffe}', '\u{ffff}']), "{report}");
+}
+
+#[test]
+fn a_thought_of_a_graph_neither_passes_nor_fails_a_case() {
+    for (answer, assertion, code) in [("No idea.", "contains", 1), ("In a week.", "not-contains", 0)] {
+        let event = |node: &str, text: &str| json!({node: {"messages": [{"type": "ai", "content": text}]}});
+        let stream = format!("data: {}\n\ndata: {}\n\n", event("reasoning", "five days"), event("respond", answer));
+        let reply = move || async move { ([("content-type", "text/event-stream")], stream) };
+        let server = HttpServer::start(0, None, Router::new().route("/chat", post(reply)));
+        let tests = json!([{"turns": [{"message": "When?", "assert": [{"type": assertion, "value": "five days"}]}]}]);
+        let http = json!({"body": {"message": "{{message}}"}});
+        let directory = with_template(&json!({"protocol": "http", "path": "/chat", "http": http, "tests": tests}));
+        let output = eval(&directory, &["smoke", "--url", &format!("http://127.0.0.1:{}", server.port)]);
+        assert_eq!(output.code, code, "{}{}", output.stdout, output.stderr);
+    }
+}
+
+fn with_template(conversation: &Value) -> TempDir {
+    let directory = tempfile::tempdir().unwrap();
+    let template = format!(
+        "apiVersion: omnia.altairalabs.ai/v1alpha1\nkind: RolloutAnalysis\nmetadata: {{name: smoke}}\n\
+         spec: {{metrics: [{{name: smoke, interval: 1m, count: 1, successCondition: 'result[0] >= 1', \
+         provider: {{conversation: {conversation}}}}}]}}"
+    );
+    fs::write(directory.path().join("smoke.yaml"), template).unwrap();
+    directory
+}
+
+/// The most memory that `serin eval` uses, in KiB.
+fn peak_memory(directory: &TempDir, args: &[&str]) -> u64 {
+    let measure = "import resource, subprocess, sys; subprocess.run(sys.argv[1:], stdout=subprocess.DEVNULL, check=True); \
+        print(resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss)";
+    let mut command = Command::new("/usr/bin/python3");
+    command.args(["-c", measure, env!("CARGO_BIN_EXE_serin"), "eval"]).args(args);
+    let output = run(in_clone(&mut command, directory.path()).env("SERIN_AGENT_TOKEN", "t0ken"));
+    output.stdout.trim().parse().expect(&output.stderr)
+}
+
+#[test]
+#[ignore = "needs Python"]
+fn a_report_is_written_without_holding_it_in_memory() {
+    // HTML needs five bytes for each of these characters.
+    let (_server, url) = saying("&".repeat(60_000).leak());
+    let directory = with_template(&json!({"tests": vec![json!({"turns": [{"message": "Hi"}]}); 200]}));
+    let without = peak_memory(&directory, &["smoke", "--url", &url]);
+    let with = peak_memory(&directory, &["smoke", "--url", &url, "--report", "report.html"]);
+    let report = fs::metadata(directory.path().join("report.html")).unwrap().len() / 1024;
+    assert!(report > 55_000 && with < without + report / 2, "{without} KiB, and {with} KiB for {report} KiB");
+}
