@@ -3,28 +3,26 @@
 use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::LazyLock;
 
 use clap::ValueEnum;
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 use rayon::iter::{IntoParallelRefIterator as _, ParallelIterator as _};
-use regex::{Captures, Regex};
 use similar::TextDiff;
 
 use crate::cli::common::manifest_files::manifests_below;
 use crate::cli::common::overlay::load_checkout;
 use crate::cli::common::paint::Paint;
 use crate::cli::exit::{ExitStatus, Failure, not_found};
-use crate::cli::output::print_result;
+use crate::cli::output::{print_note, print_result, to_junit};
 use crate::encoding::{decode_lossy, text_of};
 use crate::git::checkout::Checkout;
 use crate::git::working_tree::WorkingTree;
 use crate::ids::TreePath;
-use crate::rollout::beyond_limit;
 use crate::settings::{Environment, SourceOptions};
-use crate::simulation::StateObserver;
+use crate::simulation::earlier_words::ComparedTimelines;
 use crate::simulation::scenario::is_scenario;
 use crate::simulation::scenario_file::Scenario;
+use crate::simulation::{ScenarioResult, StateObserver};
 use crate::text::{counted, without_controls};
 
 pub(crate) const EXAMPLES: &str = "\
@@ -63,6 +61,7 @@ pub enum TestFormat {
 struct Tested {
     file: String,
     result: Result<(), TestFailure>,
+    warnings: Vec<String>,
 }
 
 /// Why a scenario fails.
@@ -98,10 +97,11 @@ pub fn run(args: &TestArgs, environment: &Environment) -> Result<ExitStatus, Fai
         let message = "no scenarios found\n  hint: a scenario file begins with `apiVersion: serin.dev/v1alpha1` and `kind: Scenario`";
         return Err(not_found(message));
     }
-    let tested: Vec<Tested> = scenarios
-        .par_iter()
-        .map(|(name, place, text)| Tested { result: test(place, text, args.update), file: name.to_string() })
-        .collect();
+    let tested: Vec<Tested> =
+        scenarios.par_iter().map(|(name, place, text)| test(name.to_string(), place, text, args.update)).collect();
+    for Tested { file, warnings, .. } in &tested {
+        warnings.iter().for_each(|warning| print_note(&format!("warning: {file}: {warning}")));
+    }
     print_result(&match args.output {
         TestFormat::Text => render_text(&tested, Paint::for_stdout()),
         TestFormat::Junit => render_junit(&tested)?,
@@ -109,9 +109,17 @@ pub fn run(args: &TestArgs, environment: &Environment) -> Result<ExitStatus, Fai
     Ok(if tested.iter().any(|test| test.result.is_err()) { ExitStatus::Findings } else { ExitStatus::Ok })
 }
 
-/// Runs a scenario and compares its timeline with the expected one. With `update`, writes it.
-fn test(place: &Path, text: &str, update: bool) -> Result<(), TestFailure> {
-    let timeline = timeline(place, text, None).map_err(TestFailure::Invalid)?;
+fn test(file: String, place: &Path, text: &str, update: bool) -> Tested {
+    match timeline(place, text, None) {
+        Ok(ScenarioResult { timeline, warnings }) => {
+            Tested { file, result: compare(place, timeline, update), warnings }
+        }
+        Err(why) => Tested { file, result: Err(TestFailure::Invalid(why)), warnings: Vec::new() },
+    }
+}
+
+/// Compares the `timeline` of a scenario with the expected one. With `update`, writes it.
+fn compare(place: &Path, timeline: String, update: bool) -> Result<(), TestFailure> {
     let expected_in = place.with_extension("timeline");
     if expected_in.is_symlink() {
         return Err(TestFailure::Invalid(format!("{} is a symbolic link", expected_in.display())));
@@ -122,25 +130,17 @@ fn test(place: &Path, text: &str, update: bool) -> Result<(), TestFailure> {
     }
     // On Windows, git can change the line endings.
     let expected = text_of(fs::read(&expected_in)).unwrap_or_default().replace("\r\n", "\n");
-    let expected = in_current_words(&expected);
-    if timeline == expected {
+    let ComparedTimelines { recorded, current } = ComparedTimelines::new(&expected, timeline);
+    if current == recorded {
         return Ok(());
     }
     let name = expected_in.file_name().unwrap_or_default().to_string_lossy().into_owned();
-    let diff = TextDiff::from_lines(&expected, &timeline).unified_diff().header(&name, "this run").to_string();
+    let diff = TextDiff::from_lines(&recorded, &current).unified_diff().header(&name, "this run").to_string();
     Err(TestFailure::Different(diff))
 }
 
-/// A timeline of version 0.1.0 in the words of this one, so that an upgrade fails no pipeline.
-fn in_current_words(timeline: &str) -> String {
-    static LIMIT: LazyLock<Regex> =
-        LazyLock::new(|| Regex::new(r"( does not meet .*?) more than ([0-9]{1,9}) times?").expect("a valid pattern"));
-    let current = |found: &Captures<'_>| format!("{}{}", &found[1], beyond_limit(found[2].parse().unwrap_or_default()));
-    LIMIT.replace_all(timeline, current).into_owned()
-}
-
 /// Runs the scenario in the file `place`.
-pub(super) fn timeline(place: &Path, text: &str, observer: Option<StateObserver>) -> Result<String, String> {
+pub(super) fn timeline(place: &Path, text: &str, observer: Option<StateObserver>) -> Result<ScenarioResult, String> {
     let scenario = Scenario::parse(text).map_err(|error| error.to_string())?;
     let directory = place.parent().unwrap_or(place).join(&scenario.manifests);
     let root = directory.canonicalize().map_err(|error| format!("{}: {error}", directory.display()))?;
@@ -184,7 +184,7 @@ pub(super) fn timeline(place: &Path, text: &str, observer: Option<StateObserver>
 
 fn render_text(tested: &[Tested], paint: Paint) -> String {
     let mut text = String::new();
-    for Tested { file, result } in tested {
+    for Tested { file, result, .. } in tested {
         let Err(failure) = result else { continue };
         let lines: String = failure
             .to_string()
@@ -201,7 +201,7 @@ fn render_text(tested: &[Tested], paint: Paint) -> String {
 
 fn render_junit(tested: &[Tested]) -> Result<String, Failure> {
     let mut suite = TestSuite::new("scenarios");
-    for Tested { file, result } in tested {
+    for Tested { file, result, .. } in tested {
         let status = match result {
             Ok(()) => TestCaseStatus::success(),
             Err(failure) => {
@@ -214,5 +214,5 @@ fn render_junit(tested: &[Tested]) -> Result<String, Failure> {
     }
     let mut report = Report::new("serin test");
     report.add_test_suite(suite);
-    report.to_string().map_err(Failure::internal)
+    to_junit(&report)
 }

@@ -96,7 +96,7 @@ impl Scenario {
         let successor = convert!(self into scenario_file::Scenario {
             api_version, kind, description, manifests, build, agent, decisions; path: None, events
         });
-        successor.run_in(&TreePath::new(""), manifests, None)
+        Ok(successor.run_in(&TreePath::new(""), manifests, None)?.timeline)
     }
 }
 

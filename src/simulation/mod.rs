@@ -5,6 +5,7 @@
 //! takes less than a second, each run is reproducible, and a fault can happen between any two
 //! reconciles.
 
+pub(crate) mod earlier_words;
 mod run;
 pub mod scenario;
 pub(crate) mod scenario_file;
@@ -50,7 +51,7 @@ use crate::workload::WorkloadSettings;
 
 pub use crate::released::controller::source;
 pub use run::{FileTexts, ScenarioError};
-pub(crate) use run::{StateObserver, find_manifest, passing_value};
+pub(crate) use run::{ScenarioResult, StateObserver, find_manifest, passing_value};
 pub(crate) use timeline::{commit_diff, indented, pack_version};
 
 /// How many reconciles run before the clock moves by a second. Reconciles that trigger each other

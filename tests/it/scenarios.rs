@@ -38,6 +38,53 @@ fn a_timeline_in_the_words_of_the_first_release_passes() {
     assert_eq!(serin_in(directory.path(), &["test"]).stdout, "1 scenario passed, 0 failed\n");
 }
 
+/// A directory with the manifests of a followed Deployment, and a scenario with these `events`.
+fn followed(events: &str) -> tempfile::TempDir {
+    let directory = tempfile::tempdir().unwrap();
+    for part in ["app", "serin"] {
+        copy_files(&Path::new(ROOT).join("tests/scenarios/followed").join(part), &directory.path().join(part));
+    }
+    let head = "apiVersion: serin.dev/v1alpha1\nkind: Scenario\ndescription: An app.\nmanifests: .\n";
+    let scenario = format!("{head}path: serin\nagent: shop/bot\nevents: [{events}]\n");
+    fs::write(directory.path().join("test.yaml"), scenario).unwrap();
+    directory
+}
+
+#[test]
+fn a_timeline_of_0_5_0_passes_unless_more_than_its_words_differ() {
+    let recorded =
+        fs::read_to_string(Path::new(ROOT).join("tests/fixtures/timelines/replaced-0.5.0.timeline")).unwrap();
+    let release =
+        |old, new| format!("{{edit: {{path: app/deployment.yaml, from: '{old}', to: '{new}'}}}}, {{deploy: app}}");
+    let directory = followed(&format!(
+        "{{deploy: app}}, {{wait: 1m}}, {}, {{wait: 1m}}, {}, {{wait: 10m}}",
+        release("bot:1.3", "bot:2"),
+        release("bot:2", "bot:3")
+    ));
+    for (timeline, code) in [(recorded.clone(), 0), (recorded.replace("pause 5m", "pause 6m"), 1)] {
+        fs::write(directory.path().join("test.timeline"), timeline).unwrap();
+        let output = serin_in(directory.path(), &["test"]);
+        assert_eq!(output.code, code, "{}", output.stdout);
+        assert!(!output.stdout.contains("replaced"), "the diff has only what differs: {}", output.stdout);
+    }
+}
+
+#[test]
+fn a_version_that_no_pod_ever_has_gets_a_warning() {
+    let directory = followed(
+        "{answer: {version: 'bot:1.3', text: days}}, {answer: {version: 'bot:1.03', text: Soon}}, {failPods: 'bot:9'}, \
+         {deploy: app}, {wait: 1m}",
+    );
+    let Output { code, stderr, .. } = serin_in(directory.path(), &["test", "--update"]);
+    let warning = |event, version| {
+        format!(
+            "warning: test.yaml: event {event} has no effect, because no workload runs version \"{version}\"; \
+             expected a pack version, or an image such as `bot:1.4`\n"
+        )
+    };
+    assert_eq!((code, stderr), (0, warning(2, "bot:1.03") + &warning(3, "bot:9")));
+}
+
 fn copy_files(from: &Path, to: &Path) {
     fs::create_dir(to).unwrap();
     for file in fs::read_dir(from).unwrap() {
@@ -138,10 +185,7 @@ fn a_directory_without_scenarios_is_an_error() {
 
 #[test]
 fn a_deploy_event_accepts_a_service_account_prunes_and_locates_an_invalid_file() {
-    let directory = tempfile::tempdir().unwrap();
-    for part in ["app", "serin"] {
-        copy_files(&Path::new(ROOT).join("tests/scenarios/followed").join(part), &directory.path().join(part));
-    }
+    let directory = followed("");
     let deployment = directory.path().join("app/deployment.yaml");
     let text = fs::read_to_string(&deployment).unwrap();
     fs::write(&deployment, text.replace("automountServiceAccountToken: false", "serviceAccountName: bot")).unwrap();

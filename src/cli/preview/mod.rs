@@ -177,8 +177,10 @@ fn run_scenario(input: &PreviewInput, file: &Path) -> Result<String, Failure> {
         return Ok(refusal);
     }
     let files = input.files_of(&scenario.agent);
-    let timeline = planned_push(input, &scenario.agent, &files).run_scenario(&scenario);
-    timeline.map_err(|error| problem(ExitStatus::Findings, &error))
+    let result = planned_push(input, &scenario.agent, &files).run_scenario(&scenario);
+    let result = result.map_err(|error| problem(ExitStatus::Findings, &error))?;
+    result.warnings.iter().for_each(|warning| print_note(&format!("warning: {}: {warning}", file.display())));
+    Ok(result.timeline)
 }
 
 fn preview(input: &PreviewInput, limit: usize) -> PreviewReport {

@@ -34,7 +34,9 @@ use crate::rollout::state::active::{ActiveRollout, Phase};
 use crate::rollout::state::recorded::RolloutState;
 use crate::settings::SourceOptions;
 use crate::simulation::scenario_file::Scenario;
-use crate::simulation::{FileTexts, ScenarioError, Simulation, commit_diff, find_manifest, passing_value};
+use crate::simulation::{
+    FileTexts, ScenarioError, ScenarioResult, Simulation, commit_diff, find_manifest, passing_value,
+};
 use crate::status_branch::status_path;
 use crate::text::one_line;
 
@@ -135,7 +137,7 @@ impl PlannedPush<'_> {
     }
 
     /// Simulates the push and then the events of a scenario. Returns the timeline.
-    pub(super) fn run_scenario(&self, scenario: &Scenario) -> Result<String, ScenarioError> {
+    pub(super) fn run_scenario(&self, scenario: &Scenario) -> Result<ScenarioResult, ScenarioError> {
         scenario.run_after(self.start(PodSpeed::Fast).simulation, |simulation| self.push_to(simulation))
     }
 

@@ -64,6 +64,12 @@ pub enum ScenarioError {
     NoAgent(String),
 }
 
+/// A scenario that has run to its end.
+pub(crate) struct ScenarioResult {
+    pub(crate) timeline: String,
+    pub(crate) warnings: Vec<String>,
+}
+
 impl Scenario {
     /// Runs the scenario and returns the timeline. `directory` is `manifests` in the repository.
     pub(crate) fn run_in(
@@ -71,7 +77,7 @@ impl Scenario {
         directory: &TreePath,
         manifests: BTreeMap<TreePath, Vec<u8>>,
         observer: Option<StateObserver>,
-    ) -> Result<String, ScenarioError> {
+    ) -> Result<ScenarioResult, ScenarioError> {
         let start: Timestamp = START.parse().expect("a valid time");
         let root = self.path.as_deref().map_or_else(|| directory.clone(), TreePath::normal);
         let mut source = SourceOptions::unrestricted("main", root.as_str());
@@ -96,7 +102,7 @@ impl Scenario {
         &self,
         simulation: Simulation,
         push: impl FnOnce(&mut Simulation),
-    ) -> Result<String, ScenarioError> {
+    ) -> Result<ScenarioResult, ScenarioError> {
         let mut run = Run::new(self, simulation);
         run.simulation.resync_interval = RESYNC;
         run.timeline.skip_commits(&run.simulation);
@@ -138,6 +144,8 @@ struct Run {
     /// The values of metrics, oldest first.
     metrics: Arc<Mutex<Vec<MetricEvent>>>,
     answers: Vec<AnswerEvent>,
+    /// The versions that events name and that no workload has had since, by the event's number.
+    unseen_versions: BTreeMap<usize, String>,
     /// What has happened during all waits. Bounds the time that a scenario takes.
     number_of_events: usize,
     observer: Option<StateObserver>,
@@ -172,22 +180,40 @@ impl Run {
             failing,
             metrics,
             answers: Vec::new(),
+            unseen_versions: BTreeMap::new(),
             number_of_events: 0,
             observer: None,
         }
     }
 
-    fn play(mut self, events: &[Event]) -> Result<String, ScenarioError> {
+    fn play(mut self, events: &[Event]) -> Result<ScenarioResult, ScenarioError> {
         // A scenario can also add the agent.
         if !events.iter().any(|event| matches!(event, Event::Write(_))) {
             let files = self.simulation.manifests().map_err(ScenarioError::NoAgent)?;
             self.find_manifest(&files).map_err(ScenarioError::NoAgent)?;
         }
         for (index, event) in events.iter().enumerate() {
-            self.apply(event).map_err(|why| ScenarioError::Event { number: index + 1, why })?;
+            let number = index + 1;
+            if let Event::FailPods(version) | Event::Answer(AnswerEvent { version: Some(version), .. }) = event {
+                self.unseen_versions.insert(number, version.clone());
+            }
+            self.apply(event).map_err(|why| ScenarioError::Event { number, why })?;
         }
         self.check_agent_was_created().map_err(ScenarioError::NoAgent)?;
-        Ok(self.timeline.into_text())
+        let warning = |(number, version)| {
+            format!(
+                "event {number} has no effect, because no workload runs version {version:?}; \
+                 expected a pack version, or an image such as `bot:1.4`"
+            )
+        };
+        let warnings = self.unseen_versions.into_iter().map(warning).collect();
+        Ok(ScenarioResult { timeline: self.timeline.into_text(), warnings })
+    }
+
+    fn observe(&mut self) {
+        self.timeline.update(&self.simulation);
+        let cluster = &self.simulation.cluster;
+        self.unseen_versions.retain(|_, version| workloads_with(cluster, version).is_empty());
     }
 
     fn apply(&mut self, event: &Event) -> Result<(), String> {
@@ -254,7 +280,7 @@ impl Run {
                 self.set_up(*component, true);
             }
         }
-        self.timeline.update(&self.simulation);
+        self.observe();
         Ok(())
     }
 
@@ -268,7 +294,7 @@ impl Run {
                     observer(&self.simulation, &self.agent);
                 }
             }
-            self.timeline.update(&self.simulation);
+            self.observe();
             if !self.simulation.advance_to_next_event(end) {
                 return Ok(());
             }
@@ -388,12 +414,8 @@ impl Run {
 
     fn fail_pods(&mut self, version: &str) {
         self.failing.lock().insert(version.to_owned());
-        for object in self.simulation.cluster.all_objects() {
-            if TESTED_KINDS.contains(&object.kind())
-                && object.at("/spec/template").is_some_and(|template| runs(template, version))
-            {
-                self.simulation.cluster.fail_pods(&object.key(), PodCount::All);
-            }
+        for workload in workloads_with(&self.simulation.cluster, version) {
+            self.simulation.cluster.fail_pods(&workload.key(), PodCount::All);
         }
     }
 
@@ -423,6 +445,12 @@ impl Run {
             })),
         }
     }
+}
+
+fn workloads_with(cluster: &SimulatedCluster, version: &str) -> Vec<Arc<Object>> {
+    let mut objects = cluster.all_objects();
+    objects.retain(|object| TESTED_KINDS.contains(&object.kind()) && runs(&object.spec()["template"], version));
+    objects
 }
 
 /// Whether the pods of a template have this version of the PromptPack, or this image.

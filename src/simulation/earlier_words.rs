@@ -1,0 +1,57 @@
+//! Compares a timeline with one that an earlier release has recorded, so that new words fail no
+//! pipeline. `tests/run --against` finds the words that are missing here.
+
+use std::sync::LazyLock;
+
+use regex::{Captures, Regex};
+
+use crate::rollout::beyond_limit;
+use crate::rollout::state::recorded::REPLACED;
+
+/// How 0.1.0 words a `failureLimit`.
+static LIMIT: LazyLock<Regex> = LazyLock::new(|| pattern(r"( does not meet .*?) more than ([0-9]{1,9}) times?"));
+
+/// How 0.5.0 words the end of a followed Deployment's candidate.
+static SUPERSEDED: LazyLock<Regex> = LazyLock::new(|| pattern("roll(ing|ed) back: another version replaced it"));
+
+/// A remark that 0.6.0 has added to the status.
+static BEHIND: LazyLock<Regex> = LazyLock::new(|| pattern("; stable is (at least )?[0-9]+ releases? behind"));
+
+fn pattern(text: &str) -> Regex {
+    Regex::new(text).expect("a valid pattern")
+}
+
+/// Two timelines in the words that both can have.
+pub(crate) struct ComparedTimelines {
+    pub(crate) recorded: String,
+    pub(crate) current: String,
+}
+
+impl ComparedTimelines {
+    pub(crate) fn new(recorded: &str, mut current: String) -> Self {
+        let reword =
+            |found: &Captures<'_>| format!("{}{}", &found[1], beyond_limit(found[2].parse().unwrap_or_default()));
+        let mut recorded = LIMIT.replace_all(recorded, reword).into_owned();
+        if current.contains(REPLACED) {
+            recorded = without_repeated_status(&SUPERSEDED.replace_all(&recorded, REPLACED));
+        }
+        if !BEHIND.is_match(&recorded) {
+            current = without_repeated_status(&BEHIND.replace_all(&current, ""));
+        }
+        Self { recorded, current }
+    }
+}
+
+/// A timeline has an entry for the status only if that has changed.
+fn without_repeated_status(timeline: &str) -> String {
+    let mut last = None;
+    let mut kept = String::new();
+    for line in timeline.split_inclusive('\n') {
+        let status = line.split_once("  ").and_then(|(_, entry)| entry.strip_prefix("status: "));
+        if status.is_none() || status != last {
+            kept += line;
+        }
+        last = status.or(last);
+    }
+    kept
+}
