@@ -5,7 +5,7 @@
 
 use serde_json::{Map, Value, json};
 
-use super::deploy_tool::{ARGO_LABEL, DeployTool, TRACKING_ID};
+use super::deploy_tool::{ARGO_LABEL, TRACKING_ID};
 use super::names::{AGENT_LABEL, COPY_LABEL, MANAGED_BY_LABEL, WORKLOAD_LABEL};
 use super::other_tools::items;
 use crate::object::Object;
@@ -113,9 +113,6 @@ pub(crate) fn has_app_metadata(object: &Object) -> bool {
 
 /// Makes Argo CD show `stable`, with its pods and its health, in the Application of the `original`.
 pub(crate) fn show_in_argo_cd(stable: &mut Object, original: &Object) {
-    if !DeployTool::may_be_argo_cd(original) {
-        return;
-    }
     for key in SHOWN_BY {
         if let Some(value) = original.annotation(key) {
             stable.set(&["metadata", "annotations", key], value);

@@ -13,6 +13,7 @@ mod hooks;
 mod status;
 
 use crate::api::names::AGENT_LABEL;
+use crate::api::other_tools::HookTime;
 use crate::object::{Kind, Object, ObjectKey};
 
 pub(crate) use activity::{ErrorScope, MissingPart, ProblemState, ToolActivity, ToolError, ToolPhase, VersionParts};
@@ -28,6 +29,10 @@ pub(crate) const ARGO_LABEL: &str = "argocd.argoproj.io/instance";
 /// Where Argo CD runs by default, and on OpenShift. Its marks name only other namespaces.
 const ARGO_NAMESPACES: [&str; 2] = ["argocd", "openshift-gitops"];
 
+/// The field managers with which Argo CD applies objects: since version 2.5, and before.
+const ARGO_MANAGERS: [&str; 2] = ["argocd-controller", "argocd-application-controller"];
+
+#[derive(PartialEq, Eq)]
 pub(crate) enum DeployTool {
     /// With its Kustomization or HelmRelease.
     Flux(ObjectKey),
@@ -62,6 +67,24 @@ impl DeployTool {
 
     pub(crate) fn may_be_argo_cd(object: &Object) -> bool {
         matches!(Self::presumed(object), Some(Self::ArgoCd(_)))
+    }
+
+    /// Whether there is evidence that Argo CD applies an `object`.
+    pub(crate) fn is_argo_cd(object: &Object) -> bool {
+        let has_manager = object.texts("/metadata/managedFields/*/manager").any(|name| ARGO_MANAGERS.contains(&name));
+        Self::may_be_argo_cd(object) && (has_manager || Self::of(object).is_some())
+    }
+
+    /// Whether the tool of a `deployment` is known not to apply a `config_map`.
+    pub(crate) fn differs(config_map: &Object, deployment: &Object) -> bool {
+        let own = Self::of(deployment);
+        match Self::of(config_map) {
+            // Flux and Argo CD can take over a Helm release.
+            Some(Self::Helm) => false,
+            // Flux labels all that it applies, except for Helm's hooks.
+            None => matches!(own, Some(Self::Flux(_))) && HookTime::of(|name| config_map.annotation(name)).is_none(),
+            other => other != own,
+        }
     }
 
     /// The keys that the release of an `object` may have, if Argo CD may also run in `namespaces`.

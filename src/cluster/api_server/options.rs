@@ -94,8 +94,8 @@ impl WatchedKind {
         Self { is_cluster_scoped: true, ..self }
     }
 
-    /// Stores the objects without `metadata.managedFields`, which only a writer needs. They can be
-    /// half of an object.
+    /// Stores only the managers' names in `metadata.managedFields`. Only a writer needs the rest,
+    /// which can be half of an object.
     #[must_use]
     pub(crate) fn read_only(self) -> Self {
         Self { is_read_only: true, ..self }

@@ -217,7 +217,9 @@ impl Store {
 
     fn trimmed(&self, mut object: Object) -> Arc<Object> {
         if self.watched.is_read_only {
-            object.merge(&json!({"metadata": {"managedFields": null}}));
+            let managers = object.texts("/metadata/managedFields/*/manager").map(|name| json!({"manager": name}));
+            let managers = Vec::from_iter(managers);
+            object.set(&["metadata", "managedFields"], managers);
         }
         Arc::new(object)
     }

@@ -118,7 +118,7 @@ pub(crate) async fn tool_objects(
         return Ok(Some(objects));
     }
     // Argo CD deletes both Deployments at once, and their watches can report that in any order.
-    if objects.deployment.as_deref().is_some_and(DeployTool::may_be_argo_cd) && !has_stable(cluster, agent).await? {
+    if objects.deployment.as_deref().is_some_and(DeployTool::is_argo_cd) && !has_stable(cluster, agent).await? {
         objects.deployment = cluster.get_unfiltered(&key).await?;
     }
     // A ScaledObject is last, and so is named instead of the autoscaler that KEDA makes for it.

@@ -21,11 +21,13 @@ pub(super) fn with_metadata(agent: &AgentContext<'_>, mut object: Object, live: 
         object = with_app_metadata(object, original);
     }
     let [stable, canary] = deployment_keys(&agent.world.agent);
-    if object.is_named_by(&stable) {
+    // Without Argo CD, the team's own label selectors would include stable.
+    let is_in_argo_cd = DeployTool::is_argo_cd(original);
+    if object.is_named_by(&stable) && (is_in_argo_cd || original.is_named_by(&stable)) {
         show_in_argo_cd(&mut object, original);
     }
     // Argo CD shows an object that has an owner only below its owners.
-    if object.is_named_by(&canary) && objects.has_deployment() && DeployTool::may_be_argo_cd(original) {
+    if object.is_named_by(&canary) && objects.has_deployment() && is_in_argo_cd {
         let mut owners = object.at("/metadata/ownerReferences").and_then(Value::as_array).cloned().unwrap_or_default();
         owners.push(json!({
             "apiVersion": Kind::DEPLOYMENT.api_version(),

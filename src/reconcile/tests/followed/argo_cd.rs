@@ -30,7 +30,10 @@ fn stable_has_the_tracking_id_of_the_original_and_outlives_it() {
 fn with_tracking_by_label_stable_has_that_label_and_the_commit_is_known() {
     let mut test = guarded("replicas: 2", STEPS);
     let metadata = json!({"annotations": null, "labels": {"app.kubernetes.io/instance": "prod_bot"}});
-    test.patch(Kind::DEPLOYMENT, &json!({"metadata": metadata}));
+    test.cluster
+        .edit("argocd-controller", &key(Kind::DEPLOYMENT, "agent"), |live| live.merge(&json!({"metadata": metadata})))
+        .unwrap();
+    test.run_for(10);
     let stable = test.live(Kind::DEPLOYMENT, "agent-stable").unwrap();
     assert_eq!(
         (stable.label("app.kubernetes.io/instance"), stable.annotation(OPTIONS)),
@@ -43,6 +46,34 @@ fn with_tracking_by_label_stable_has_that_label_and_the_commit_is_known() {
         test.run_for(20);
         test.assert_result(&commit, result);
     }
+    delete(&test, "agent");
+    test.run_for(60);
+    assert_eq!(
+        test.live(Kind::DEPLOYMENT, "agent-stable").unwrap().label("app.kubernetes.io/instance"),
+        Some("prod_bot")
+    );
+}
+
+#[test]
+fn without_argo_cd_the_instance_label_of_the_app_selects_no_deployment_of_serin() {
+    let mut test = guarded("replicas: 2", STEPS);
+    let pods = test.templates();
+    // Stable gets the label, as it did in 0.6.0 without any evidence.
+    let apply_as = |test: &mut AgentTest, manager, instance| {
+        let patch = json!({"metadata": {"annotations": null, "labels": {"app.kubernetes.io/instance": instance}}});
+        test.cluster.edit(manager, &key(Kind::DEPLOYMENT, "agent"), |live| live.merge(&patch)).unwrap();
+        test.run_for(10);
+        test.live(Kind::DEPLOYMENT, "agent-stable").unwrap().label("app.kubernetes.io/instance").unwrap().to_owned()
+    };
+    assert_eq!(apply_as(&mut test, "argocd-application-controller", "old"), "old");
+    assert_eq!(apply_as(&mut test, "kubectl-client-side-apply", "bot"), "bot-serin");
+    assert_eq!(test.templates(), pods);
+    test.cluster
+        .edit("kubectl", &key(Kind::CONFIG_MAP, "prompt"), |live| live.set(&["data", "PROMPT"], "kind"))
+        .unwrap();
+    test.run_for(20);
+    let canary = test.live(Kind::DEPLOYMENT, "agent-canary").unwrap();
+    assert!(canary.texts("/metadata/ownerReferences/*/kind").eq(["AgentRuntime"]));
 }
 
 #[test]
