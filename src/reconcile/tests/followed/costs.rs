@@ -1,7 +1,5 @@
 //! The work for one followed agent does not grow with the number of the others.
 
-use std::collections::BTreeSet;
-
 use super::app::with_canaries;
 use super::*;
 use crate::reconcile::tests::costs::SIZES;

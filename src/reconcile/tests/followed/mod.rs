@@ -6,6 +6,7 @@ mod after;
 mod app;
 mod argo_cd;
 mod chart_label;
+mod cli_0_5_0;
 mod commit_verdicts;
 mod recordings;
 mod timelines;
@@ -28,6 +29,8 @@ mod reverts;
 mod takeover;
 mod tools;
 mod wording;
+
+use std::collections::BTreeSet;
 
 use super::conversations::template;
 use super::workload_ref::{SERVICE, deployment, empty, prompt, referring};
@@ -230,10 +233,15 @@ fn a_new_tag_is_tested_without_traffic_and_promoted_without_a_write_to_the_objec
 
     let of_tool = [key(Kind::DEPLOYMENT, "agent"), key(Kind::SERVICE, "agent"), key(Kind::CONFIG_MAP, "prompt")];
     assert!(test.cluster.write_log().iter().all(|it| !it.manager.starts_with("serin") || !of_tool.contains(&it.key)));
+    let mut instances = BTreeSet::new();
     for own in test.cluster.all_objects().iter().filter(|it| !of_tool.contains(&it.key())) {
-        assert!([None, Some("bot-serin")].contains(&own.label("app.kubernetes.io/instance")));
+        instances.insert(format!("{} {}", own.kind().kind, own.label("app.kubernetes.io/instance").unwrap_or("-")));
         assert_eq!(own.annotation("meta.helm.sh/release-name"), None);
     }
+    assert_eq!(
+        Vec::from_iter(instances),
+        ["AgentRollout -", "AgentRuntime -", "ConfigMap bot-serin", "Deployment bot-serin", "RolloutAnalysis -"]
+    );
     assert_eq!(test.live(Kind::DEPLOYMENT, "agent-stable").unwrap().label("team"), Some("shop"));
     test.deploy();
     let writes = test.cluster.write_log().len();

@@ -38,7 +38,16 @@ impl AgentTest {
         for _ in 0..600 {
             let mut agent = Arc::unwrap_or_clone(self.live_agent().unwrap());
             result = wait.result(self.live_release().as_ref(), Some(&agent));
-            // The 0.5.0 CLI reads only the messages, and must get the same result.
+            let code = match result {
+                ChangeResult::Pending(_) => None,
+                _ => Some(u8::from(result.is_failure())),
+            };
+            // Each version of the command notices a replacement in the Deployment itself.
+            if result != ChangeResult::Replaced {
+                let release = self.live_release().unwrap().to_string();
+                assert_eq!(super::cli_0_5_0::exit_code(&json!(agent.fields()), &release), code, "{result:?}");
+            }
+            // The CRD of 0.5.0 prunes the details, which must not change the result.
             agent.set(&["status", "details"], Value::Null);
             assert_eq!(wait.result(self.live_release().as_ref(), Some(&agent)), result);
             if !matches!(result, ChangeResult::Pending(_)) {

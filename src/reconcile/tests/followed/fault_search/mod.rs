@@ -156,16 +156,11 @@ impl Run {
     fn revert_by_hand(&mut self) -> Result<(), String> {
         let (message, [stable, _]) = self.with(|test| (test.message(), test.versions()));
         let is_too_old = self.edits > 20 && message.contains("revert the right one of these suspects");
-        let choices = [
-            "no test tells the commits",
-            "has already failed by itself",
-            "which was rejected too",
-            "no longer has its pod template",
-        ];
-        if !is_too_old && !choices.iter().any(|choice| message.contains(choice)) {
+        let (tag, prompt) = stable.split_once(':').unwrap().1.split_once(' ').unwrap();
+        let unreleased = self.with(|test| commits_after(test, &pod_values(&format!("tag: {tag}\nprompt: {prompt}"))));
+        if unreleased.is_empty() || !is_too_old && !needs_choice(&message, &unreleased)? {
             return Ok(());
         }
-        let (tag, prompt) = stable.split_once(':').unwrap().1.split_once(' ').unwrap();
         self.set("tag", tag);
         self.set("prompt", prompt);
         self.deploy();
@@ -205,6 +200,67 @@ impl Run {
     }
 }
 
+/// A commit that changes the pods.
+#[derive(Debug)]
+struct PodChange {
+    commit: CommitSha,
+    /// Whether it sets a bad value.
+    is_bad: bool,
+    /// Whether git has a bad value after it.
+    leaves_bad: bool,
+}
+
+fn is_bad(text: &str) -> bool {
+    ["bad", "rude", "lost"].iter().any(|word| text.contains(word))
+}
+
+/// The lines of the values that reach the pods.
+fn pod_values(values: &str) -> BTreeSet<String> {
+    values.lines().filter(|line| line.starts_with("tag") || line.starts_with("prompt")).map(str::to_owned).collect()
+}
+
+/// The changes of the pods since git last had the values of `stable`, newest first.
+fn commits_after(test: &AgentTest, stable: &BTreeSet<String>) -> Vec<PodChange> {
+    let values = |commit| pod_values(str::from_utf8(&test.repository.files(commit)[&TreePath::new(VALUES)]).unwrap());
+    let log = test.repository.log(&test.branch);
+    let mut changes = Vec::new();
+    for commit in log.iter().take_while(|commit| values(&commit.sha) != *stable) {
+        let after = values(&commit.sha);
+        let added = &after - &values(commit.parent.as_ref().unwrap());
+        if !added.is_empty() {
+            changes.push(PodChange {
+                commit: commit.sha.clone(),
+                is_bad: added.iter().any(|line| is_bad(line)),
+                leaves_bad: after.iter().any(|line| is_bad(line)),
+            });
+        }
+    }
+    changes
+}
+
+/// Whether the `message` leaves the revert to a person. It is an error if git contradicts its reason.
+fn needs_choice(message: &str, unreleased: &[PodChange]) -> Result<bool, String> {
+    let named = Vec::from_iter(unreleased.iter().filter(|change| message.contains(change.commit.short())));
+    let earlier = &unreleased[1..];
+    let is_true = if message.contains("no test tells the commits") {
+        named.len() > 1
+    } else if let Some((failed, _)) = message.split_once(" has already failed by itself") {
+        let failed = failed.rsplit("the release of ").next().unwrap();
+        named.len() > 1 && earlier.iter().any(|change| change.leaves_bad && failed.contains(change.commit.short()))
+    } else if message.contains("which was rejected too") {
+        earlier.iter().any(|change| change.is_bad)
+    } else if message.contains("no longer has its pod template") {
+        earlier.iter().any(|change| !change.leaves_bad)
+    } else {
+        return Ok(false);
+    };
+    if is_true && unreleased[0].leaves_bad {
+        Ok(true)
+    } else {
+        Err(format!("git contradicts the status: {unreleased:?}"))
+    }
+}
+
 fn without_count(pods: &str) -> String {
     pods.trim_start_matches(char::is_numeric).to_owned()
 }
@@ -218,7 +274,6 @@ impl Search for Run {
         self.check_reverts()?;
         self.with(|test| {
             let ([stable, candidate], serving) = (test.versions(), test.serving());
-            let is_bad = |pods: &str| ["bad", "rude", "lost"].iter().any(|word| pods.contains(word));
             let deployment = |name| test.live(Kind::DEPLOYMENT, name);
             let has_left = deployment("agent").unwrap().integer("/status/readyReplicas") > Some(0);
             let is_gated =
