@@ -268,7 +268,7 @@ impl FollowInput<'_> {
             let version = self.state.version_of(release).cloned();
             bases.extend(version.map(|version| SearchBase { version, record: record.since(release) }));
         }
-        bases.push(SearchBase { version: stable, record });
+        bases.push(SearchBase { version: record.with_last_stamp(&stable, self.manifest.namespace()), record });
         HistorySearch::Cause { bases, live: &joined.version }
     }
 

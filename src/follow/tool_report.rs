@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 
 use crate::api::deploy_tool::{ToolActivity, ToolError};
 use crate::ids::CommitSha;
+use crate::object::ObjectKey;
 use crate::rollout::state::followed::{DeployRecord, DeployedVersion, LastChanges};
 
 /// What the tool that applies the Deployment reports.
@@ -36,6 +37,11 @@ pub(crate) struct ToolReport {
     /// `None`: Serin has read no release.
     pub(crate) activity: Option<ToolActivity>,
     pub(crate) error: Option<ReportedError>,
+    /// The ConfigMaps that do not wait for a failed release: another tool applies them, and the
+    /// last change leaves the release as it is.
+    pub(crate) independent: BTreeSet<ObjectKey>,
+    /// Whether only the label of a chart can confirm a commit. It says nothing about later ones.
+    pub(crate) is_chart_label: bool,
 }
 
 /// An error of the release, or of its parent.
@@ -95,7 +101,9 @@ impl ToolReport {
 
     /// How far git and the tool have come. `pushed` is the last change on the branch.
     pub(super) fn changes(&self, before: &LastChanges, pushed: Option<CommitSha>) -> LastChanges {
-        let applied = self.applied.clone().or_else(|| before.applied.clone());
+        // An older commit in `applied` would mean that the tool lacks the last change.
+        let earlier = if self.is_chart_label { None } else { before.applied.clone() };
+        let applied = self.applied.clone().or(earlier);
         let unconfirmed = if applied == pushed { None } else { self.unconfirmed.clone() };
         let overtaken = self.overtaken.as_ref().unwrap_or(&before.overtaken).clone();
         LastChanges { pushed, applied, unconfirmed, overtaken }

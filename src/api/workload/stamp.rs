@@ -12,7 +12,7 @@ const REVISION: &str = "/metadata/annotations/serin.dev~1revision";
 #[serde(default)]
 pub(crate) struct ReleaseStamp {
     #[serde(skip_serializing_if = "String::is_empty")]
-    chart: String,
+    pub(crate) chart: String,
     #[serde(skip_serializing_if = "String::is_empty")]
     revision: String,
 }

@@ -30,6 +30,8 @@ pub(crate) struct DeliveryInput {
     pub(crate) is_corrected: bool,
     /// See [`DeliveryRecord::overrides`]. Only a search of the history sets this.
     pub(crate) overrides: Option<String>,
+    /// The stamp of the Deployment. Its version keeps the one with which it has appeared.
+    pub(crate) stamp: ReleaseStamp,
 }
 
 /// Completes a `record` whose other fields are decided.
@@ -54,16 +56,22 @@ fn overrides(seen: &FollowInput<'_>, record: &DeployRecord) -> Option<String> {
 
 fn stamps(seen: &FollowInput<'_>, record: &DeployRecord) -> BTreeMap<Digest, ReleaseStamp> {
     let mut stamps = seen.before.delivery.stamps.clone();
-    if seen.is_new()
-        && let Ok(joined) = &seen.joined
-    {
+    let Ok(joined) = &seen.joined else { return stamps };
+    let own = ReleaseStamp::of(&joined.version.pod_template());
+    if seen.is_new() {
+        let stable = seen.state.last_proven().map(|stable| stable.digest(seen.manifest.namespace()));
         stamps.retain(|digest, _| {
-            seen.state.rejection(digest).is_some() || record.replaced.iter().any(|release| release.digest == *digest)
+            seen.state.rejection(digest).is_some()
+                || record.replaced.iter().any(|release| release.digest == *digest)
+                || stable.as_ref() == Some(digest)
         });
-        let stamp = ReleaseStamp::of(&joined.version.pod_template());
-        if !stamp.is_empty() && !seen.is_stable(record) {
-            stamps.insert(joined.digest.clone(), stamp);
+        if !own.is_empty() && !seen.is_stable(record) {
+            stamps.insert(joined.digest.clone(), own.clone());
         }
+    }
+    let has_other_stamp = *stamps.get(&joined.digest).unwrap_or(&own) != seen.delivery.stamp;
+    if has_other_stamp && seen.delivery.partial.is_none() && seen.is_stable(record) {
+        stamps.insert(joined.digest.clone(), seen.delivery.stamp.clone());
     }
     stamps
 }

@@ -29,7 +29,9 @@ pub(crate) fn of(seen: &FollowInput<'_>, deployment: &Object) -> Option<PartialR
     };
     let lacks_part = match missing {
         // A tool reports an object some time after it has applied it.
-        MissingPart::Deployment => has_template_of(&joined.version, &recorded),
+        MissingPart::Deployment => {
+            has_template_of(&joined.version, &recorded) && !is_independent(seen, &joined.version, &recorded)
+        }
         // Only the new template can end the outage after a change of the Service.
         MissingPart::ConfigMap => pod_source(&joined.manifest).template()?.cuts_off(&recorded.pod_template()).is_none(),
     };
@@ -53,6 +55,13 @@ fn has_template_of(live: &Version, recorded: &Version) -> bool {
     let template = live.pod_template();
     let stamp = ReleaseStamp::of(&template);
     recorded.with_tags_of(&template).with_pod_template(|own| stamp.write_to(own)).has_pods_of(live)
+}
+
+/// Whether the `live` version differs from the `recorded` one only in ConfigMaps of other tools.
+fn is_independent(seen: &FollowInput<'_>, live: &Version, recorded: &Version) -> bool {
+    let items = live.content().into_iter().flat_map(|content| &content.items);
+    let mut changed = items.filter(|item| recorded.content_of(&item.key()) != Some(item));
+    !seen.tool.independent.is_empty() && changed.all(|item| seen.tool.independent.contains(&item.key()))
 }
 
 fn restarted_at(deployment: &Object) -> Option<Timestamp> {

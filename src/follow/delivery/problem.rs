@@ -31,7 +31,8 @@ pub(super) fn of(seen: &FollowInput<'_>, record: &DeployRecord) -> Option<ToolPr
         ErrorScope::Latest { .. } => seen.pushed.as_ref(),
     };
     // Serin has its own verdict on a version that is applied.
-    let is_harmless = error.scope == ErrorScope::Check || error.state == ProblemState::Paused;
+    let is_harmless =
+        error.scope == ErrorScope::Check || error.state == ProblemState::Paused || !seen.tool.independent.is_empty();
     let commit = commit.filter(|commit| !(is_applied(record, commit) || is_harmless && record.is_made_by(commit)));
     // A rejection also fails the tool's hook. Once git has moved on, the tool only has to fetch.
     let commit = commit.filter(|commit| seen.pushed.as_ref() == Some(commit) || !is_rejected(seen, record, commit));

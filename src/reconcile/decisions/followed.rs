@@ -90,7 +90,7 @@ impl EditedFiles<'_> {
             }
             history => history?,
         };
-        let change = self.controller.live_change(base, &failed).await?;
+        let change = self.controller.live_change(&record.with_last_stamp(base, &agent.namespace), &failed).await?;
         let release = self.release_of(&deployment).await?;
         let overrides = release.as_ref().and_then(|release| history.overrides_behind(&change, release));
         // The Application may be unreadable, or have other parameters by now.

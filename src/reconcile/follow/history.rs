@@ -20,12 +20,12 @@ pub(super) const MAX_COMMITS: usize = 20;
 /// A commit to `revertPaths` that can be reverted.
 pub(super) struct RecentChange {
     pub(super) commit: CommitSha,
-    parent: CommitSha,
+    pub(super) parent: CommitSha,
 }
 
 /// The `revertPaths` of an agent in a repository.
 pub(crate) struct RevertPaths<'a> {
-    repository: &'a dyn Repository,
+    pub(super) repository: &'a dyn Repository,
     pub(crate) paths: Vec<TreePath>,
     /// The newest commit that counts.
     pub(crate) tip: &'a CommitSha,

@@ -9,12 +9,14 @@
 //! | `app` | reads the app's other workloads, and the pods that the tool runs |
 //! | `history` | reads the commits to `revertPaths` |
 //! | `tool` | resolves the revisions of Flux and Argo CD to those commits |
+//! | `chart_label` | finds the commit that plain Helm has deployed, by the label `helm.sh/chart` |
 //! | `delivery` | reads the new commits, and the hooks that wait for the verdict |
 //! | `tests_in_git` | finds a commit that has also changed the tests |
 //! | `memory` | keeps what the next pass need not read again, and times the settling |
 //! | `orphan` | deletes the Deployments without an agent. This is the only write |
 
 pub(crate) mod app;
+mod chart_label;
 mod delivery;
 pub(crate) mod history;
 pub(crate) mod live;
@@ -170,7 +172,7 @@ impl Controller {
             && let Some(deployment) = deployment
         {
             release = live::applier_of(cluster, deployment, namespaces).await;
-            let tool = ToolReader { cluster, paths, known: &seen.before.changes, namespaces };
+            let tool = ToolReader { cluster, paths, known: &seen.before, namespaces };
             seen.tool = tool.report(deployment, release.as_deref()).await?;
         }
         let branch = source.options.branch.as_ref();

@@ -6,19 +6,23 @@
 
 use std::collections::BTreeSet;
 
+use super::chart_label::commit_of_label;
 use super::history::{MAX_COMMITS, RevertPaths};
 use super::live::{applier_of, config_maps_of};
-use crate::api::deploy_tool::{DeployTool, ErrorScope, ToolRevision, ToolStatus, VersionParts};
+use crate::api::deploy_tool::{
+    DeployTool, ErrorScope, ToolActivity, ToolPhase, ToolRevision, ToolStatus, VersionParts,
+};
 use crate::api::names::REVISION_ANNOTATION;
 use crate::api::other_tools::HookTime;
+use crate::api::workload::ReleaseStamp;
 use crate::blame::CommitEdit;
 use crate::cluster::ClusterReader;
 use crate::follow::tool_report::{ReportedError, ToolReport};
 use crate::git::{LastChange, RepositoryError};
 use crate::ids::CommitSha;
-use crate::object::Object;
+use crate::object::{Object, ObjectKey};
 use crate::reconcile::all_of;
-use crate::rollout::state::followed::LastChanges;
+use crate::rollout::state::followed::DeployRecord;
 use crate::text::some_of;
 
 /// The kinds from which a HelmRelease gets its chart, some time after the parent has applied them.
@@ -44,7 +48,7 @@ pub(super) struct ToolReader<'a> {
     pub(super) cluster: &'a dyn ClusterReader,
     pub(super) paths: &'a RevertPaths<'a>,
     /// What earlier reports have shown.
-    pub(super) known: &'a LastChanges,
+    pub(super) known: &'a DeployRecord,
     /// See `Rules::tool_namespaces`.
     pub(super) namespaces: &'a [String],
 }
@@ -55,14 +59,58 @@ impl ToolReader<'_> {
         deployment: &Object,
         release: Option<&Object>,
     ) -> Result<ToolReport, RepositoryError> {
-        let of_tool = match release {
+        let mut of_tool = match release {
             Some(release) => self.of_release(ToolStatus(release), &self.parts_of(deployment).await).await?,
-            None => ToolReport { unconfirmed: unreadable(deployment), ..ToolReport::default() },
+            None => self.of_chart_label(deployment).await?,
         };
+        let has_given_up = |activity: &ToolActivity| {
+            activity.missing.is_some() && activity.phase == ToolPhase::Idle && !activity.has_newer_release
+        };
+        if let Some(release) = release
+            && of_tool.activity.as_ref().is_some_and(has_given_up)
+        {
+            of_tool.independent = self.independent_config_maps(deployment, ToolStatus(release)).await?;
+        }
         let annotated = deployment.annotation(REVISION_ANNOTATION).map(ToolRevision::new);
         let Some(revision) = annotated.filter(|revision| revision.commit().is_some()) else { return Ok(of_tool) };
-        let ToolReport { begun, activity, error, .. } = of_tool;
-        Ok(ToolReport { begun, activity, error, ..self.of_pipeline(revision).await? })
+        let ToolReport { begun, activity, error, independent, .. } = of_tool;
+        Ok(ToolReport { begun, activity, error, independent, ..self.of_pipeline(revision).await? })
+    }
+
+    /// The report for a `deployment` whose release Serin cannot read, as with plain Helm.
+    async fn of_chart_label(&self, deployment: &Object) -> Result<ToolReport, RepositoryError> {
+        let mut report = ToolReport { unconfirmed: unreadable(deployment), ..ToolReport::default() };
+        let stamp = ReleaseStamp::of(&deployment.spec()["template"]);
+        // A tool that has named a commit will do so again.
+        if !stamp.chart.is_empty() && self.known.revision().is_none() {
+            report.is_chart_label = true;
+            report.applied = commit_of_label(self.paths, &stamp.chart, self.known).await?;
+        }
+        Ok(report)
+    }
+
+    /// See [`ToolReport::independent`].
+    async fn independent_config_maps(
+        &self,
+        deployment: &Object,
+        release: ToolStatus<'_>,
+    ) -> Result<BTreeSet<ObjectKey>, RepositoryError> {
+        let mut config_maps = all_of(self.cluster, &config_maps_of(deployment)).await.unwrap_or_default();
+        config_maps.retain(|config_map| DeployTool::differs(config_map, deployment));
+        if !config_maps.is_empty()
+            && let Some(change) = self.last_change(Some(self.paths.tip)).await?
+        {
+            let Some(edits) = self.edits(None, &change).await? else { return Ok(BTreeSet::new()) };
+            let inputs = [vec![release.0.key(), deployment.key()], release.values_sources()].concat();
+            for edits in edits.chunk_by(|one, other| one.place.file == other.place.file) {
+                if edits.iter().any(|edit| inputs.iter().any(|input| is_in_object(edit, input)))
+                    || self.paths.is_in_chart(&change.commit, &edits[0].place.file).await?
+                {
+                    return Ok(BTreeSet::new());
+                }
+            }
+        }
+        Ok(config_maps.iter().map(|config_map| config_map.key()).collect())
     }
 
     async fn parts_of(&self, deployment: &Object) -> VersionParts {
@@ -184,7 +232,7 @@ impl ToolReader<'_> {
         Ok(Some(ReportedError { reporter: parent.0.key().to_string(), error, attempted }))
     }
 
-    /// See [`LastChanges::overtaken`]. Searches from a `change` back to the last applied one.
+    /// See `LastChanges::overtaken`. Searches from a `change` back to the last applied one.
     async fn overtaken(
         &self,
         release: ToolStatus<'_>,
@@ -192,7 +240,8 @@ impl ToolReader<'_> {
     ) -> Result<Vec<CommitSha>, RepositoryError> {
         let mut overtaken = Vec::new();
         for _ in 0..MAX_COMMITS {
-            let Some(current) = change.filter(|change| self.known.applied.as_ref() != Some(&change.commit)) else {
+            let Some(current) = change.filter(|change| self.known.changes.applied.as_ref() != Some(&change.commit))
+            else {
                 break;
             };
             match self.route_of(release, &current, None).await? {
@@ -203,7 +252,8 @@ impl ToolReader<'_> {
             }
             change = self.last_change(current.parent.as_ref()).await?;
         }
-        let earlier = Vec::from_iter(self.known.overtaken.iter().filter(|commit| !overtaken.contains(commit)).cloned());
+        let earlier =
+            Vec::from_iter(self.known.changes.overtaken.iter().filter(|commit| !overtaken.contains(commit)).cloned());
         Ok(overtaken.into_iter().chain(earlier).take(MAX_COMMITS).collect())
     }
 
@@ -315,8 +365,12 @@ enum ChangeRoute {
 }
 
 fn is_in_manifest(edit: &CommitEdit, ToolStatus(release): ToolStatus<'_>) -> bool {
+    is_in_object(edit, &release.key())
+}
+
+fn is_in_object(edit: &CommitEdit, key: &ObjectKey) -> bool {
     let document = &edit.place.document;
-    release.kind().kind == document.kind && release.name() == document.name
+    key.kind.kind == document.kind && key.name == document.name
 }
 
 /// Whether an edit of a chart or of its source has set the version that the release reports.

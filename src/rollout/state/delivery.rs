@@ -13,6 +13,7 @@ use super::format::is_default;
 use super::recorded::RolloutState;
 use crate::api::deploy_tool::ProblemState;
 use crate::api::names::REVISION_ANNOTATION;
+use crate::api::version::Version;
 use crate::api::workload::ReleaseStamp;
 use crate::ids::{CommitSha, Digest, RolloutId};
 
@@ -32,7 +33,8 @@ pub(crate) struct DeliveryRecord {
     /// Names the parameter overrides that have made the version, unless it is stable.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) overrides: Option<String>,
-    /// The stamps of the versions whose templates the state may lose, such as rejected ones.
+    /// The stamps of the versions whose templates the state may lose, such as rejected ones. For
+    /// stable, the last stamp that the Deployment has had with it.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) stamps: BTreeMap<Digest, ReleaseStamp>,
 }
@@ -124,6 +126,15 @@ impl DeployRecord {
                 vec![TrackedChange { commit: commit.clone(), state }]
             }
             Some(_) | None => self.delivery.log.clone(),
+        }
+    }
+
+    /// A `version` as the Deployment last had it. A commit that has only changed the stamp since is
+    /// no suspect for a later failure.
+    pub(crate) fn with_last_stamp(&self, version: &Version, namespace: &str) -> Version {
+        match self.delivery.stamps.get(&version.digest(namespace)) {
+            Some(stamp) => version.with_pod_template(|template| stamp.write_to(template)),
+            None => version.clone(),
         }
     }
 

@@ -354,3 +354,37 @@ async fn a_new_pod_finds_a_commit_that_was_deployed_before_its_first_fetch() {
     wait();
     assert_eq!(site.get("agentrollouts", AGENT).await.unwrap()["status"]["followed"]["searched"], commit);
 }
+
+#[tokio::test]
+#[ignore = "needs a control plane"]
+async fn the_label_of_a_chart_ends_a_wait_and_only_the_field_manager_reveals_argo_cd() {
+    let site = Site::empty().await;
+    let upgrade = async |version: &str| {
+        let template = json!({"metadata": {"labels": {"helm.sh/chart": format!("bot-{version}")}}});
+        let labels = json!({"app.kubernetes.io/instance": "bot"});
+        site.edit("deployments", AGENT, &json!({"metadata": {"labels": labels}, "spec": {"template": template}})).await;
+    };
+    site.clone.write("app/Chart.yaml", "name: bot\nversion: 1.0.0\n");
+    add_app(&site).await;
+    upgrade("1.0.0").await;
+    site.start_with_flags(&[&format!("--repo={}", site.repo()), "--path=serin", "--revert-path=app"]).await;
+    let wait = |timeout: &str| serin_in(site.clone.directory(), &["wait", "--timeout", timeout]);
+    assert_eq!(wait("3m").code, 0);
+
+    site.push_file("app/Chart.yaml", "name: bot\nversion: 1.0.1\n", "raise the version");
+    until("Serin has the commit", || async { wait("1s").stdout.contains("waiting for the commit to change the pods") })
+        .await;
+    upgrade("1.0.1").await;
+    let live = wait("3m");
+    assert!(live.code == 0 && live.stdout.contains("nothing was tested"), "{}", live.stdout);
+
+    let instance = async || {
+        let stable = site.get("deployments", &format!("{AGENT}-stable")).await.unwrap();
+        stable["metadata"]["labels"]["app.kubernetes.io/instance"].clone()
+    };
+    assert_eq!(instance().await, "bot-serin");
+    let metadata = json!({"name": AGENT, "labels": {"app.kubernetes.io/instance": "bot"}});
+    let applied = json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": metadata});
+    site.apply("deployments", &applied, "argocd-controller").await;
+    until("stable is a part of the Application", || async { instance().await == "bot" }).await;
+}

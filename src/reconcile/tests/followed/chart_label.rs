@@ -72,3 +72,79 @@ fn a_new_label_still_finds_a_moved_tag() {
     test.run_for(500);
     assert_eq!((test.pods_of("agent-stable").as_str(), test.started_rollouts()), ("2 bot:latest@sha256:02 brief", 1));
 }
+
+const CHART: &str = "app/Chart.yaml";
+
+/// Commits a chart with this version, together with an edit of the values.
+fn push_chart(test: &mut AgentTest, version: &str, old: &str, new: &str) -> CommitSha {
+    let chart = format!("name: bot\nversion: {version}\n");
+    test.push_files(&[(CHART, chart), (VALUES, test.in_git(VALUES).replace(old, new))]);
+    test.repository.tip(&test.branch).unwrap()
+}
+
+/// `helm upgrade`, which reports no commit.
+fn upgrade(test: &mut AgentTest, label: &str) {
+    test.deploy();
+    test.patch(Kind::DEPLOYMENT, &json!({"spec": {"template": {"metadata": {"labels": {"helm.sh/chart": label}}}}}));
+}
+
+fn with_chart() -> AgentTest {
+    let mut test = installed();
+    push_chart(&mut test, "1.0.0", "shop", "shop");
+    upgrade(&mut test, "bot-1.0.0");
+    joined(test, "replicas: 2", STEPS)
+}
+
+#[test]
+fn the_label_shows_that_plain_helm_has_deployed_a_new_version_of_the_chart() {
+    let mut test = with_chart();
+    for (version, host, label) in
+        [("1.0.1", "shop", "bot-1.0.1"), ("1.0.0", "shop", "bot-1.0.0"), ("2.0.0+a", "store", "bot-2.0.0_a")]
+    {
+        let commit = push_chart(&mut test, version, "shop", host);
+        test.assert_result(&commit, "Pending(\"waiting for the commit to change the pods");
+        upgrade(&mut test, label);
+        test.assert_result(&commit, "Live(");
+        // `serin wait` of all releases reads this.
+        assert!(test.published("prod/agent/status.yaml").contains(&format!("applied: {commit}")));
+    }
+    test.push_files(&[(CHART, test.in_git(CHART) + "dependencies: [{name: app, alias: web, version: 3.1.0}]")]);
+    upgrade(&mut test, "web-3.1.0");
+    test.assert_result(&test.repository.tip(&test.branch).unwrap(), "Live(");
+    assert_eq!(test.started_rollouts(), 0);
+
+    // Helm still reports no commits, and those that only changed the label are no suspects.
+    let good = test.in_git(VALUES);
+    test.release("brief", "rude", 60);
+    assert_eq!(test.in_git(VALUES), good, "{}", test.message());
+    assert_eq!(test.live(Kind::AGENT_ROLLOUT, "agent").unwrap().at("/status/followed/applied"), None);
+}
+
+#[test]
+fn a_label_that_is_older_than_the_commit_shows_nothing() {
+    let mut test = with_chart();
+    let unchanged = push_chart(&mut test, "1.0.0", "shop", "store");
+    test.assert_result(&unchanged, "Pending");
+    push_chart(&mut test, "1.0.1", "store", "market");
+    let returned = push_chart(&mut test, "1.0.0", "brief", "rude");
+    test.assert_result(&returned, "Pending");
+
+    test.push_files(&[("app/charts/db/Chart.yaml", "name: db\nversion: 1.0.0\n".to_owned())]);
+    test.assert_result(&test.repository.tip(&test.branch).unwrap(), "Pending");
+}
+
+#[test]
+fn a_bad_release_with_a_new_version_of_the_chart_is_reverted() {
+    let mut test = with_chart();
+    let bad = push_chart(&mut test, "1.0.1", "brief", "rude");
+    upgrade(&mut test, "bot-1.0.1");
+    test.run_for(60);
+    test.assert_result(&bad, "Failed");
+    assert_eq!(test.in_git(VALUES), FIRST, "{}", test.message());
+    // A fix takes the number of the reverted version, whose label the Deployment still has.
+    let fix = push_chart(&mut test, "1.0.1", "brief", "kind");
+    test.assert_result(&fix, "Pending");
+    upgrade(&mut test, "bot-1.0.1");
+    test.run_for(400);
+    test.assert_result(&fix, "Live(");
+}

@@ -99,6 +99,58 @@ fn a_failed_helm_hook_holds_a_new_prompt_only_if_it_runs_before_the_upgrade() {
     }
 }
 
+/// A HelmRelease has rolled a commit back. Then its parent applies a commit with a new prompt, which
+/// also writes these `files`. `marks` is the metadata of the prompt's ConfigMap.
+fn prompt_after_failed_upgrade(marks: &Value, files: &[(&str, &str)]) -> (AgentTest, CommitSha) {
+    let mut test = deployed_by(RELEASE);
+    let prompt = key(Kind::CONFIG_MAP, "prompt");
+    test.cluster.edit("helm", &prompt, |live| live.merge(&json!({"metadata": {"annotations": null}}))).unwrap();
+    test.cluster.edit("helm", &prompt, |live| live.merge(&json!({"metadata": marks}))).unwrap();
+    let conditions = [("Ready", "RollbackSucceeded"), ("Released", "UpgradeFailed")]
+        .map(|(kind, reason)| json!({"type": kind, "status": "False", "reason": reason}));
+    let stalled = json!({"type": "Stalled", "status": "True", "reason": "RetriesExceeded"});
+    let status = json!({"lastAttemptedRevision": "7.0.0", "conditions": [conditions[0], conditions[1], stalled]});
+    test.tool_reports(RELEASE, &json!({"metadata": applied_by(KUSTOMIZATION), "status": status}));
+    let failed = test.set("chart: 7", "chart: 9");
+    test.tool_reports(KUSTOMIZATION, &json!({"status": of_flux(failed.as_str())}));
+    test.run_for(60);
+    test.assert_result(&failed, "Failed(\"HelmRelease prod/bot has failed to deploy");
+
+    let mut files = Vec::from_iter(files.iter().map(|(path, text)| (*path, (*text).to_owned())));
+    files.push((VALUES, test.in_git(VALUES).replace("brief", "kind")));
+    test.push_files(&files);
+    let commit = test.repository.tip(&test.branch).unwrap();
+    test.tool_reports(KUSTOMIZATION, &json!({"status": of_flux(commit.as_str())}));
+    test.cluster.edit("helm", &prompt, |live| live.set(&["data", "PROMPT"], "kind")).unwrap();
+    test.run_for(400);
+    (test, commit)
+}
+
+#[test]
+fn a_failed_helm_release_does_not_hold_a_prompt_that_it_does_not_apply() {
+    for marks in [applied_by(KUSTOMIZATION), json!({})] {
+        let (test, commit) = prompt_after_failed_upgrade(&marks, &[]);
+        assert_eq!(test.versions(), ["2 bot:1.0.0 kind", "none"], "{}", test.message());
+        assert!(!test.message().contains("failed to deploy"), "{}", test.message());
+        test.assert_result(&commit, "Live(");
+    }
+}
+
+#[test]
+fn a_failed_helm_release_holds_its_own_prompt_and_one_that_comes_with_its_edit() {
+    let release =
+        "{apiVersion: helm.toolkit.fluxcd.io/v2, kind: HelmRelease, metadata: {name: bot}, spec: {values: {a: 1}}}";
+    for (marks, files) in [
+        (applied_by(RELEASE), &[][..]),
+        (json!({"annotations": {"helm.sh/hook": "pre-upgrade"}}), &[]),
+        (applied_by(KUSTOMIZATION), &[("app/release.yaml", release)]),
+    ] {
+        let (test, commit) = prompt_after_failed_upgrade(&marks, files);
+        assert_eq!(test.started_rollouts(), 0, "{marks}");
+        test.assert_result(&commit, "Failed(\"HelmRelease prod/bot has failed to deploy");
+    }
+}
+
 #[test]
 fn a_remediation_after_a_rejection_and_its_revert_is_no_error_of_the_tool() {
     let mut test = in_sync(RELEASE);
