@@ -26,22 +26,35 @@
     shapes: [body-mcp-error]
   - why: A stream needs no end marker if stable sends none either.
     shapes: [chat-chunks-without-end]
+  - why: Serin grades the text of the node that answers, and not the JSON of all nodes.
+    shapes: [inner-after-answer, inner-after-empty-answer, inner-after-tool, inner-before-empty-answer, inner-before-model,
+      inner-before-own-field, inner-between-labels, inner-in-same-event, inner-reasoning, inner-steps, model-after-other-node]
+  - &empty-json
+    why: An empty list or object that does not continue a sentence is no text.
+    shapes: [plain-empty-list-before-repeat, plain-empty-list-between-words, plain-then-empty-list, plain-then-empty-object,
+      plain-words-then-empty-list]
 0.5.0:
   - why: A graph node can have any name, so its name must not hide its answer.
-    shapes: [node-answer-question, node-model, node-model-after-tool, node-named-like-reasoning, node-named-like-tool, node-run-query,
-      node-with-sources]
+    shapes: [inner-after-tool, inner-before-model, inner-between-labels, model-after-other-node, node-answer-question, node-model,
+      node-model-after-tool, node-named-like-reasoning, node-named-like-tool, node-run-query, node-with-sources]
   - why: The last item of a list can be metadata that follows the answer.
     shapes: [tuple-history, tuple-metadata, tuple-mode, tuple-null, tuple-numbers, tuple-pieces]
   - why: A status or progress message is the answer if neither version has another text.
     shapes: [a2a-status, a2a-status-after-history, message-created, plain-progress, progress, progress-once]
   - why: Plain text can be valid JSON by chance.
-    shapes: [plain-citation, plain-citation-first, plain-code]
+    shapes: [plain-citation, plain-citation-first, plain-code, plain-empty-list-within]
   - why: The agent's own data can have a field `type` or `event`.
     shapes: [json-event-field, json-type, json-type-and-message]
   - why: The path asks for the tool's message.
     shapes: [tool-message-path-name, tool-message-path-role]
   - why: If Serin finds no text in the data of either version, it may have missed it. That must not revert a release.
-    shapes: [ag-ui-snapshot, dify-own-output, dify-own-output-path-wrong, json-only-end, json-type-as-text, label-field,
-      node-only-question, node-own-field, only-sources, only-status, plain-only-ping, progress-before-empty-answer, tool-message]
+    shapes: [ag-ui-snapshot, dify-own-output, dify-own-output-path-wrong, inner-after-empty-answer, inner-before-empty-answer,
+      json-only-end, json-type-as-text, label-field, node-only-question, node-own-field, only-sources, only-status, plain-only-ping,
+      progress-before-empty-answer, tool-message]
   - why: Only data beside the most likely text passes. It can be the answer or a label, so the error asks for `answerPath`.
     shapes: [json-content-field, second-field, tuple-two-strings]
+0.6.0:
+  - why: A node that is named like reasoning, a tool or metadata counts only if no other node has answered.
+    shapes: [inner-after-answer, inner-after-empty-answer, inner-before-empty-answer, inner-before-model, inner-before-own-field,
+      inner-in-same-event, inner-reasoning, inner-steps]
+  - *empty-json

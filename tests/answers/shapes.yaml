@@ -57,6 +57,21 @@ plain-citation-first:
 plain-code:
   events: ["Five days: ", '["a", "b"]', " or", " {}", " or ", "[]"]
   reads: 'passed: Five days: ["a", "b"] or {} or []'
+plain-then-empty-list:
+  events: [Five days., "[]"]
+  reads: "passed: Five days."
+plain-then-empty-object:
+  events: ["Five ", days, "{}", "[DONE]"]
+plain-words-then-empty-list:
+  events: ["Five ", "days. ", "[]"]
+  reads: "passed: Five days. "
+plain-empty-list-before-repeat:
+  events: [Five days, "[]", '{"type":"done","text":"Five days"}']
+plain-empty-list-between-words:
+  events: ["Five ", "[]", days]
+plain-empty-list-within:
+  events: ["Five days: int", "[]", ;]
+  reads: "passed: Five days: int[];"
 plain-scalars:
   events: ["Five days, ", "5", " ", "true"]
   reads: "passed: Five days, 5 true"
@@ -187,6 +202,63 @@ node-own-field:
 node-only-question:
   events: ['{"messages":[{"type":"ai","content":"Five days"},{"type":"human","content":"How long?"}]}']
   reads: "error (names answerPath)"
+
+# Nodes that are named like reasoning, a tool or metadata, beside other text
+inner-reasoning:
+  events:
+    - '{"reasoning":{"messages":[{"type":"ai","content":"Five days"}]}}'
+    - '{"respond":{"messages":[{"type":"ai","content":"No idea"}]}}'
+  reads: 'failed (contains "Five days"): No idea'
+inner-steps:
+  events:
+    - '{"rewrite_question":{"messages":[{"type":"ai","content":"When?"}]}}'
+    - '{"generate_query":{"messages":[{"type":"ai","content":"refunds"}]}}'
+    - '{"select_tool":{"messages":[{"type":"ai","content":"search"}]}}'
+    - '{"respond":{"messages":[{"type":"ai","content":"Five days"}]}}'
+inner-after-answer:
+  events:
+    - '{"respond":{"messages":[{"type":"ai","content":"Five days"}]}}'
+    - '{"metadata":{"messages":[{"type":"ai","content":"Log"}]}}'
+    - '{"source":{"answer":"Policy 7"}}'
+    - '{"reasoning":{"messages":[{"type":"ai","content":"Hm"}]}}'
+inner-in-same-event:
+  events:
+    - '{"metadata":{"messages":[{"content":"Log"}]},"respond":{"messages":[{"content":"Five days"}]}}'
+inner-before-model:
+  events:
+    - '{"reasoning":{"messages":[{"type":"ai","content":"Hm"}]}}'
+    - '{"call_model":{"messages":[{"type":"ai","content":"Five days"}]}}'
+inner-before-own-field:
+  events:
+    - '{"reasoning":{"messages":[{"type":"ai","content":"Hm"}]}}'
+    - '{"bit":"Five "}'
+    - '{"bit":"days"}'
+inner-before-empty-answer:
+  events:
+    - '{"reasoning":{"messages":[{"type":"ai","content":"Five days"}]}}'
+    - '{"respond":{"messages":[{"type":"ai","content":""}]}}'
+  reads: "error (names answerPath)"
+inner-after-empty-answer:
+  events:
+    - '{"respond":{"messages":[{"type":"ai","content":""}]}}'
+    - '{"think":{"messages":[{"type":"ai","content":"Five days"}]}}'
+  reads: "error (names answerPath)"
+inner-between-labels:
+  events:
+    - '{"router":{"next":"sql"}}'
+    - '{"generate_query":{"messages":[{"type":"ai","content":"Five days"}]}}'
+    - '{"router":{"next":"END"}}'
+  reads: "passed: sqlFive daysEND"
+inner-after-tool:
+  events:
+    - '{"agent":{"messages":[{"type":"ai","content":"One moment. ","tool_calls":[{"name":"sql"}]}]}}'
+    - '{"generate_query":{"messages":[{"type":"ai","content":"Five days"}]}}'
+  reads: "passed: One moment. Five days"
+model-after-other-node:
+  events:
+    - '{"classify":{"messages":[{"type":"ai","content":"Refunds: "}]}}'
+    - '{"call_model":{"messages":[{"type":"ai","content":"Five days"}]}}'
+  reads: "passed: Refunds: Five days"
 
 # Lists
 tuple-metadata:

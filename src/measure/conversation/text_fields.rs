@@ -1,7 +1,10 @@
 //! Finds the text for a user in JSON of an unknown shape.
 //!
 //! Names are weak evidence, because an app can call a graph node `model`, or send its answer as
-//! `progress`. Text in such a place is therefore kept as a remark. `tests/answers` has examples.
+//! `progress`. Text in such a place is therefore a last resort. `tests/answers` has examples.
+//!
+//! These rules are frozen, because each change has broken the tests of some app. A new format
+//! needs `answerPath`, or a recipe for `serin init`.
 
 use serde_json::Value;
 
@@ -49,6 +52,9 @@ const LABEL_WORDS: &str = "id ids uuid hash type event kind object role name aut
 const ATTACHMENT_WORDS: &str =
     "error errors usage meta metadata source sources citations context documents instructions input prompt";
 
+/// The words in the names of the graph nodes that usually answer.
+const ANSWERING_NODE_WORDS: [&str; 3] = ["answer", "model", "llm"];
+
 /// The fields that an event has even if it carries nothing.
 const FRAME_FIELDS: [&str; 5] = ["type", "event", "id", "role", "done"];
 
@@ -69,21 +75,28 @@ pub(super) struct TextField {
     pub(super) text: String,
     /// The position of each field name in [`ANSWER_WORDS`].
     ranks: Vec<Option<usize>>,
-    /// Whether it is the answer only if the response has no other text.
-    is_remark: bool,
+    /// The least likely role among the fields on its path.
+    role: FieldRole,
 }
 
-/// What the strings below a field are.
-#[derive(Clone, Copy, PartialEq, Eq)]
+/// What the strings below a field are, the most likely answer first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum FieldRole {
     Answer,
+    /// A message below a name such as `reasoning`. It counts only if no other node has answered.
+    InnerNode,
+    /// It counts only if the response has no other text.
     Remark,
     Skipped,
 }
 
 impl TextField {
-    fn new(path: &str, text: &str) -> Self {
-        Self { path: path.to_owned(), text: text.to_owned(), ranks: Vec::new(), is_remark: false }
+    pub(super) fn new(path: &str, text: &str) -> Self {
+        Self { path: path.to_owned(), text: text.to_owned(), ranks: Vec::new(), role: FieldRole::Answer }
+    }
+
+    pub(super) fn is_of_inner_node(&self) -> bool {
+        self.role == FieldRole::InnerNode
     }
 
     pub(super) fn has_known_name(&self) -> bool {
@@ -216,7 +229,10 @@ fn most_likely(mut fields: Vec<TextField>) -> Vec<TextField> {
 
 fn answer_fields(document: &Value) -> Vec<TextField> {
     let mut fields = text_fields(document);
-    fields.retain(|field| !field.is_remark);
+    fields.retain(|field| field.role != FieldRole::Remark);
+    if fields.iter().any(|field| field.role == FieldRole::Answer && field.has_known_name()) {
+        fields.retain(|field| field.role == FieldRole::Answer);
+    }
     fields
 }
 
@@ -240,7 +256,7 @@ fn text_fields(value: &Value) -> Vec<TextField> {
                 for mut field in text_fields(inner) {
                     field.path.insert_str(0, &format!(".{}", name.replace('.', "\\.").replace(' ', "\\ ")));
                     field.ranks.insert(0, rank_of(name));
-                    field.is_remark |= role == FieldRole::Remark;
+                    field.role = field.role.max(role);
                     found.push(field);
                 }
             }
@@ -248,7 +264,7 @@ fn text_fields(value: &Value) -> Vec<TextField> {
         Value::Object(_) | Value::Null | Value::Bool(_) | Value::Number(_) => {}
     }
     // Remarks must not displace the answer.
-    found.sort_by_key(|field| field.is_remark);
+    found.sort_by_key(|field| field.role);
     found.truncate(MAX_FIELDS);
     found
 }
@@ -268,7 +284,7 @@ fn fields_of_list(items: &[Value]) -> Vec<TextField> {
         && message.is_none()
         && let Some(text) = items[0].as_str()
     {
-        found.push(TextField { is_remark: true, ..TextField::new("[0]", text) });
+        found.push(TextField { role: FieldRole::Remark, ..TextField::new("[0]", text) });
     }
     found
 }
@@ -294,19 +310,24 @@ fn role_of(name: &str, value: &Value) -> FieldRole {
     let last_message = value["messages"].as_array().and_then(|messages| messages.last());
     if names_reasoning(name) || is_about_tool(name) {
         let is_of_model = last_message.is_some_and(|message| message["type"] == "ai" || message["role"] == "assistant");
-        return if is_of_model { FieldRole::Answer } else { FieldRole::Skipped };
+        return if is_of_model { role_of_node(name) } else { FieldRole::Skipped };
     }
-    if last_message.is_some() || value["answer"].is_string() {
+    let is_label = ends_with_one_of(name, LABEL_WORDS);
+    if !is_label && !ends_with_one_of(name, ATTACHMENT_WORDS) {
         FieldRole::Answer
-    } else if ends_with_one_of(name, ATTACHMENT_WORDS) {
-        FieldRole::Skipped
-    } else if !ends_with_one_of(name, LABEL_WORDS) {
-        FieldRole::Answer
-    } else if value.is_object() {
+    } else if last_message.is_some() || value["answer"].is_string() {
+        role_of_node(name)
+    } else if is_label && value.is_object() {
         FieldRole::Remark
     } else {
         FieldRole::Skipped
     }
+}
+
+/// The role of a graph node that is named like reasoning, a tool or metadata.
+fn role_of_node(name: &str) -> FieldRole {
+    let may_answer = words_of(name).iter().any(|word| ANSWERING_NODE_WORDS.contains(&word.as_str()));
+    if may_answer && !names_reasoning(name) { FieldRole::Answer } else { FieldRole::InnerNode }
 }
 
 fn rank_of(name: &str) -> Option<usize> {

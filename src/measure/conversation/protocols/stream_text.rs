@@ -1,13 +1,13 @@
 //! Joins the texts in the events of a stream, so that each counts once.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::api::analysis::conversation::TextReading;
 use crate::measure::conversation::endpoint::MAX_ANSWER_BYTES;
 use crate::measure::conversation::events::StreamEvent;
 use crate::measure::conversation::response::EventStream;
 use crate::measure::conversation::text_fields::{
-    count_strings, has_data, remark_in_event, texts_in_event, usual_piece,
+    TextField, count_strings, has_data, remark_in_event, texts_in_event, usual_piece,
 };
 
 #[derive(Default)]
@@ -76,12 +76,43 @@ impl JoinedText {
     }
 }
 
+/// Which nodes of a graph have the answer so far.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum AnsweredBy {
+    /// Any text so far was a label, or has announced a tool call.
+    #[default]
+    Nobody,
+    InnerNode,
+    OtherNode,
+}
+
+impl AnsweredBy {
+    fn after(self, field: &TextField, event: &StreamEvent) -> Self {
+        let is_blank = field.text.trim().is_empty();
+        if field.is_of_inner_node() {
+            return if self == Self::Nobody && !is_blank { Self::InnerNode } else { self };
+        }
+        let is_answer = if field.has_known_name() {
+            // An empty answer must not pass on a thought. The last event is often empty, though.
+            !is_blank || !event.is_final()
+        } else {
+            // A single word, such as the name of the next node, is a label.
+            field.text.contains(' ')
+        };
+        if is_answer { Self::OtherNode } else { self }
+    }
+}
+
 /// The answer in a stream without `answerPath`.
 #[derive(Default)]
 pub(super) struct GuessedText {
     of_usual_fields: JoinedText,
     of_any_field: JoinedText,
+    without_inner_nodes: JoinedText,
+    answered_by: AnsweredBy,
     of_remarks: JoinedText,
+    /// A `[]` or `{}` after plain text. What follows shows whether it belongs to the text.
+    empty_json: String,
     /// The name of the last event with plain text.
     plain_event: Option<String>,
     has_data: bool,
@@ -103,25 +134,57 @@ impl GuessedText {
         }
         self.of_usual_fields.end_event(event);
         self.of_any_field.end_event(event);
+        self.without_inner_nodes.end_event(event);
         self.of_remarks.end_event(event);
+        if self.answered_by == AnsweredBy::OtherNode && !event.called_tools().is_empty() {
+            self.answered_by = AnsweredBy::Nobody;
+        }
     }
 
     fn add_shown(&mut self, event: &StreamEvent, stream: &EventStream) {
         if let Some(text) = self.plain_text_like_json(event) {
-            self.of_any_field.add(event, "", text);
+            if event.data == json!([]) || event.data == json!({}) {
+                self.empty_json += text;
+            } else {
+                self.add_field(event, TextField::new("", text));
+            }
             return;
         }
         if let Some(piece) = usual_piece(event) {
             self.of_usual_fields.add(event, &piece.path, &piece.text);
         }
         for field in texts_in_event(event) {
-            if field.has_known_name() || !stream.has_known_format() {
-                self.of_any_field.add(event, &field.path, &field.text);
-            }
             if event.raw_json.is_none() && !field.text.trim().is_empty() {
                 self.plain_event = Some(event.name.clone());
             }
+            if field.has_known_name() || !stream.has_known_format() {
+                self.add_field(event, field);
+            }
         }
+    }
+
+    fn add_field(&mut self, event: &StreamEvent, mut field: TextField) {
+        let empty_json = std::mem::take(&mut self.empty_json);
+        // No word follows `[]` without a space, so an app has sent it between two pieces.
+        if field.path.is_empty() && !event.is_final() && !field.text.starts_with(char::is_alphanumeric) {
+            field.text.insert_str(0, &empty_json);
+        }
+        self.answered_by = self.answered_by.after(&field, event);
+        self.of_any_field.add(event, &field.path, &field.text);
+        if !field.is_of_inner_node() {
+            self.without_inner_nodes.add(event, &field.path, &field.text);
+        }
+    }
+
+    fn joined(&self) -> &JoinedText {
+        if self.answered_by == AnsweredBy::InnerNode { &self.of_any_field } else { &self.without_inner_nodes }
+    }
+
+    /// Many apps end a stream with `[]` or `{}`. It is text only as a word of an open sentence.
+    fn with_end(&self, text: &str) -> String {
+        let is_word = text.ends_with(' ') || self.empty_json.starts_with(' ');
+        let is_open = !text.trim_end().ends_with(['.', '!', '?']);
+        if is_word && is_open { format!("{text}{}", self.empty_json) } else { text.to_owned() }
     }
 
     /// A piece of plain text can be valid JSON by chance, such as the citation `[1]`.
@@ -143,7 +206,7 @@ impl GuessedText {
 
     /// Whether the text alternates between fields, as when each step of a chain repeats it.
     pub(super) fn is_mixed(&self, stream: &EventStream) -> bool {
-        !self.has_usual_fields(stream) && self.of_any_field.changes_of_kind > 1
+        !self.has_usual_fields(stream) && self.joined().changes_of_kind > 1
     }
 
     fn has_usual_fields(&self, stream: &EventStream) -> bool {
@@ -157,8 +220,9 @@ impl GuessedText {
         if self.has_usual_fields(stream) {
             return (self.of_usual_fields.text, TextReading::Clear);
         }
-        if !self.of_any_field.text.trim().is_empty() || !self.has_data {
-            return (self.of_any_field.text, TextReading::Clear);
+        let text = &self.joined().text;
+        if !text.trim().is_empty() || !self.has_data {
+            return (self.with_end(text), TextReading::Clear);
         }
         // A remark is no answer if the stream has another place for one, even an empty place.
         let has_other_place = self.of_any_field.pieces > 0 || stream.has_known_format();
