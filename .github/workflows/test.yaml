@@ -29,7 +29,7 @@ jobs:
         with:
           init-shell: none
       - run: rustup default 1.95
-      - run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends openssh-server prometheus python3-jsonschema
+      - run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends openssh-server prometheus python3-jsonschema python3-yaml
       # Tests of full disks need user namespaces, and so does Chromium's sandbox.
       - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
       - run: tests/run

@@ -43,6 +43,12 @@
     input: '^responses/(?!.* path$)'
     old: 'failed \((icontains|equals) .*\): .+'
     new: 'error \(names answerPath\)'
+  - why: Plain text can be valid JSON by chance, such as a citation.
+    note: A piece of plain text that is also JSON
+    kind: response
+    input: ' plain .*(within|last)=\[[^]]'
+    old: '(passed|failed \(.*\))(: [^[]*)?'
+    new: '(passed|failed \(.*\)): .*\[(1|2, 3|"a")\].*'
 
   # Timelines of a followed Deployment
   - why: A revert keeps the commits that have passed the failed step.
@@ -111,3 +117,37 @@
     place: \.metadata\.labels\.app\.kubernetes\.io/(instance|managed-by)$
     old: \(absent\)
     new: '"(bot-serin|omnia-operator)"'
+
+0.6.0:
+  - why: A thought or a query of a graph is no part of the answer.
+    note: The text of a graph node such as `reasoning` joined the answer
+    kind: response
+    input: ' graph .*inner='
+    old: '(passed|failed \(.*\)): .*<aside>.*'
+    new: '(passed|failed \(.*\)): (<aside>)?<answer>(<aside>)?'
+  - why: An empty answer must not pass on the text of another node.
+    note: The text of a graph node such as `reasoning` joined the answer
+    kind: response
+    input: ' graph .*inner=.* no-answer'
+    old: '(passed|failed \(.*\)): (<aside>)+'
+    new: 'error \(names answerPath\)|(passed|failed \(.*\)): <aside>'
+  - why: An empty list or object that does not continue a sentence is no text.
+    note: A `[]` or `{}` after plain text joined the answer
+    kind: response
+    input: ' plain .*(within|last)=(\[\]|\{\})'
+    old: '(passed|failed \(.*\)): .*(\[\]|\{\}).*'
+    new: '(passed|failed \(.*\)): .+'
+  - why: Without Argo CD, the team's selector must not include stable.
+    note: Stable got the label `app.kubernetes.io/instance` of any Deployment
+    kind: cluster
+    input: ^kubectl
+    place: ^Deployment/bot-stable\.metadata\.labels\.app\.kubernetes\.io/instance$
+    old: '"bot"'
+    new: '"bot-serin"'
+  - why: Only Argo CD needs the Deployment as the candidate's second owner.
+    unnoticed: The agent remains the candidate's controller, and Serin deletes the candidate as before.
+    kind: cluster
+    input: ^kubectl
+    place: ^Deployment/bot-canary\.metadata\.ownerReferences\[1\]\.(apiVersion|kind|name|uid)$
+    old: '"(apps/v1|Deployment|bot|UID)"'
+    new: \(absent\)
