@@ -11,7 +11,7 @@ use uuid::Uuid;
 use super::cookies::Cookies;
 use super::endpoint::{AgentEndpoint, AgentServer, Redirects};
 use super::events::called_tools;
-use super::login::{AT_LOGIN_PAGE, LoginError, LoginGrant};
+use super::login::{AT_LOGIN_PAGE, LoginError, LoginGrant, LoginNeed};
 use super::probe::RawResponse;
 use super::throttling::{LastResponse, RequestCounts, is_throttled, wait_after};
 use crate::api::analysis::conversation::ChatProtocol;
@@ -128,6 +128,9 @@ impl<'a> Line<'a> {
                     self.cookies.lock().extend(grant.cookies.clone());
                 }
                 *self.grant.lock() = grant;
+                // The logins of parallel cases can end this one. Waiting for them lets that happen
+                // before the first message, so that the conversation loses no history.
+                drop(self.server.last_login.lock().await);
                 Ok(())
             }
             Err(LoginError::Refused(why) | LoginError::OfAgent(why)) => {
@@ -145,10 +148,13 @@ impl<'a> Line<'a> {
 
     /// Follows only the redirects that repeat the request, because a form login sets its cookie in
     /// any other redirect response.
-    pub(super) async fn send_login(&self, mut request: RequestBuilder) -> Result<Response, String> {
+    pub(super) async fn send_login(&self, mut request: RequestBuilder, need: LoginNeed) -> Result<Response, String> {
         let mut visited = Vec::new();
         loop {
-            let response = self.send_with_retries(&request, Redirects::Returned).await?;
+            let response = match need {
+                LoginNeed::Required => self.send_with_retries(&request, Redirects::Returned).await?,
+                LoginNeed::Optional => self.send_once(&request, Redirects::Returned).await?,
+            };
             let is_moved = matches!(response.status(), StatusCode::TEMPORARY_REDIRECT | StatusCode::PERMANENT_REDIRECT);
             let location = response.headers().get(LOCATION).and_then(|location| location.to_str().ok());
             let Some(location) = location.filter(|_| is_moved) else { return Ok(response) };
@@ -188,6 +194,7 @@ impl<'a> Line<'a> {
             None => 0,
             // Only a token shows that a guessed login works. Failed logins could lock the account.
             Some(grant) if self.is_probe() => u32::from(is_unauthorized && grant.token.is_some()),
+            Some(grant) if grant.withholds_cookies() && response.status() == StatusCode::FORBIDDEN => MAX_RENEWALS,
             Some(_) if is_unauthorized => MAX_RENEWALS,
             Some(_) => u32::from(
                 response.status() == StatusCode::FORBIDDEN || self.endpoint.settings.login.is_login_page(response),
@@ -200,7 +207,7 @@ impl<'a> Line<'a> {
         let mut attempts = 0;
         loop {
             let start = Instant::now();
-            let response = self.send_once(request.try_clone().ok_or("the request is invalid")?, redirects).await?;
+            let response = self.send_once(request, redirects).await?;
             let status = response.status();
             let retry_after = http::retry_after(response.headers(), None);
             self.counts.lock().last_response = LastResponse::of(status, retry_after);
@@ -248,7 +255,8 @@ impl<'a> Line<'a> {
         !is_rate_limit && !called_tools(&body).is_empty()
     }
 
-    async fn send_once(&self, request: RequestBuilder, redirects: Redirects) -> Result<Response, String> {
+    async fn send_once(&self, request: &RequestBuilder, redirects: Redirects) -> Result<Response, String> {
+        let request = request.try_clone().ok_or("the request is invalid")?;
         let mut request = request.build().map_err(|error| cause(&error))?;
         if let Some(LoginGrant { token: Some(token), .. }) = &*self.grant.lock() {
             request.headers_mut().insert(AUTHORIZATION, token.clone());

@@ -55,21 +55,48 @@ pub(crate) struct AgentLogin {
 }
 
 /// What a login has returned.
-#[derive(Clone, PartialEq)]
+#[derive(Clone, Default, PartialEq)]
 pub(super) struct LoginGrant {
     /// The header `Authorization`. An app can require its cookies too.
     pub(super) token: Option<HeaderValue>,
     pub(super) cookies: Cookies,
+    shared: SharedLogin,
+}
+
+/// What the cases of a measurement share if a login returns both a token and cookies. Serin goes
+/// down this list only if the app requires it.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+enum SharedLogin {
+    /// Apps keep the history in a cookie's session, so each case logs in.
+    #[default]
+    Nothing,
+    /// The app limits logins, or each one ends the earlier ones.
+    Token,
+    /// It also refuses a request without the cookies.
+    TokenAndCookies,
+}
+
+/// Whether Serin can do without a login request, and so does not wait for a rate limit.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum LoginNeed {
+    Required,
+    Optional,
 }
 
 impl LoginGrant {
+    pub(super) fn withholds_cookies(&self) -> bool {
+        self.shared == SharedLogin::Token
+    }
+
     fn is_same_login(&self, other: &Self) -> bool {
         if self.token.is_some() { self.token == other.token } else { self == other }
     }
 
-    /// `None`: it has no token.
-    fn without_cookies(&self) -> Option<Self> {
-        Some(Self { token: Some(self.token.clone()?), cookies: Cookies::default() })
+    /// Lets all further cases share this login. Returns what they get.
+    fn share(&mut self, shared: SharedLogin) -> Self {
+        self.shared = self.shared.max(shared);
+        let cookies = if self.withholds_cookies() { Cookies::default() } else { self.cookies.clone() };
+        Self { cookies, ..self.clone() }
     }
 }
 
@@ -165,29 +192,38 @@ impl AgentLogin {
         expired: Option<&LoginGrant>,
     ) -> Option<Result<LoginGrant, LoginError>> {
         let mut last = line.server.last_login.lock().await;
-        // The token of another case, for an app that cannot give each case a session.
-        let mut shared = None;
-        match &*last {
-            Some(Ok(grant)) if expired.is_some_and(|expired| grant.is_same_login(expired)) => {}
-            Some(Ok(grant)) if grant.cookies.is_empty() || line.is_probe() => return last.clone(),
-            // Apps keep the history in a cookie's session, so each case needs its own login.
-            Some(Ok(grant)) => shared = grant.without_cookies(),
+        let mut shared = SharedLogin::Nothing;
+        match (&mut *last, expired) {
+            (Some(Ok(grant)), Some(expired)) if expired.withholds_cookies() && grant.is_same_login(expired) => {
+                return Some(Ok(grant.share(SharedLogin::TokenAndCookies)));
+            }
+            (Some(Ok(grant)), Some(expired)) if grant.is_same_login(expired) => shared = grant.shared,
+            (Some(Ok(grant)), _) if grant.cookies.is_empty() || line.is_probe() => return Some(Ok(grant.clone())),
+            // Without a token, there is nothing to share.
+            (Some(Ok(LoginGrant { token: None, .. })), _) => {}
+            (Some(Ok(grant)), None) if grant.shared == SharedLogin::Nothing => {
+                let Ok(own) = self.log_in(line, self.request.as_ref()?, LoginNeed::Optional).await else {
+                    return Some(Ok(grant.share(SharedLogin::Token)));
+                };
+                *grant = own.clone();
+                return Some(Ok(own));
+            }
+            // If a newer login has ended the `expired` one, another login would end that in turn.
+            (Some(Ok(grant)), _) => return Some(Ok(grant.share(SharedLogin::Token))),
             // Repeating a wrong password could lock the account.
-            Some(Err(LoginError::Refused(_))) => return last.clone(),
-            Some(Err(LoginError::OfAgent(_) | LoginError::OfIdentityProvider(_))) | None => {}
+            (Some(Err(refused @ LoginError::Refused(_))), _) => return Some(Err(refused.clone())),
+            (Some(Err(LoginError::OfAgent(_) | LoginError::OfIdentityProvider(_))) | None, _) => {}
         }
-        *last = Some(match (&self.credentials.oauth, shared) {
-            (Some(client), _) => self.oauth_grant(client, expired).await.map_err(LoginError::OfIdentityProvider),
-            // The newer login has probably ended this one. Another login would end that in turn.
-            (None, Some(shared)) if expired.is_some() => Ok(shared),
-            // The app may limit the number of logins.
-            (None, shared) => self.log_in(line, self.request.as_ref()?).await.or_else(|error| shared.ok_or(error)),
-        });
+        let granted = match &self.credentials.oauth {
+            Some(client) => self.oauth_grant(client, expired).await.map_err(LoginError::OfIdentityProvider),
+            None => self.log_in(line, self.request.as_ref()?, LoginNeed::Required).await,
+        };
+        *last = Some(granted.map(|grant| LoginGrant { shared, ..grant }));
         last.clone()
     }
 
     /// Sends the login request.
-    pub(super) async fn submit(&self, line: &Line<'_>) -> Result<Response, String> {
+    pub(super) async fn submit(&self, line: &Line<'_>, need: LoginNeed) -> Result<Response, String> {
         let (login, account) = self.request.as_ref().zip(self.credentials.account.as_ref()).ok_or("no login is set")?;
         let mut values = RequestValues::default();
         values.set(USERNAME, &account.username);
@@ -196,11 +232,11 @@ impl AgentLogin {
         if !login.request.uses(PASSWORD) {
             request = request.basic_auth(&account.username, Some(&account.password));
         }
-        line.send_login(request).await
+        line.send_login(request, need).await
     }
 
-    async fn log_in(&self, line: &Line<'_>, login: &LoginRequest) -> Result<LoginGrant, LoginError> {
-        let response = self.submit(line).await?;
+    async fn log_in(&self, line: &Line<'_>, login: &LoginRequest, need: LoginNeed) -> Result<LoginGrant, LoginError> {
+        let response = self.submit(line, need).await?;
         let status = response.status();
         match status.as_u16() {
             200..=299 | 302 | 303 => {}
@@ -222,7 +258,7 @@ impl AgentLogin {
                 let why = "the response sets no cookie; check the password, or set `tokenPath`";
                 return Err(LoginError::Refused(why.to_owned()));
             }
-            return Ok(LoginGrant { token: None, cookies });
+            return Ok(LoginGrant { cookies, ..LoginGrant::default() });
         };
         let body = read(response).await?.json()?;
         let grant = json_path::select(&body, path)?.pop().and_then(|token| self.bearer(token));
@@ -268,6 +304,6 @@ impl AgentLogin {
         self.issued.lock().push(token.to_owned());
         let mut header = HeaderValue::try_from(format!("Bearer {token}")).ok()?;
         header.set_sensitive(true);
-        Some(LoginGrant { token: Some(header), cookies: Cookies::default() })
+        Some(LoginGrant { token: Some(header), ..LoginGrant::default() })
     }
 }

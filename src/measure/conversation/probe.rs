@@ -9,6 +9,7 @@ use uuid::Uuid;
 
 use super::endpoint::{AgentEndpoint, Respondent as _};
 use super::line::Line;
+use super::login::LoginNeed;
 use super::protocols::selection::SelectedAnswer;
 use super::protocols::tool_calls::CallCounts;
 use super::response::AgentResponse;
@@ -75,7 +76,7 @@ impl AgentEndpoint {
     /// Sends only the login request. The response has credentials, so it must not be shown.
     pub(crate) async fn probe_login(&self) -> Option<RawResponse> {
         let line = Line::new(self, PROBE_ID, RequestCounts::default()).ok()?;
-        let submit = async { RawResponse::read(self.settings.login.submit(&line).await?).await };
+        let submit = async { RawResponse::read(self.settings.login.submit(&line, LoginNeed::Required).await?).await };
         timeout(self.settings.timeout, submit).await.ok()?.ok()
     }
 }

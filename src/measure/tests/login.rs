@@ -167,7 +167,7 @@ async fn app_with_sessions(refuses: fn(usize) -> bool) -> TestServer {
         let mut turns = turns.lock();
         if request.starts_with("POST /login") {
             if refuses(turns.len() + 1) {
-                return json_response("429 Too Many Requests\r\nretry-after: 0", &json!({}));
+                return json_response("429 Too Many Requests\r\nretry-after: 3600", &json!({}));
             }
             turns.push(0);
             let status = format!("200 OK\r\nset-cookie: s=hush-session-{}", turns.len() - 1);
@@ -190,26 +190,41 @@ async fn cases_share_no_session_that_comes_with_a_token_even_if_the_app_limits_l
 }
 
 #[tokio::test]
-async fn cases_share_the_token_if_a_login_ends_the_earlier_sessions() {
-    let count = AtomicUsize::new(0);
-    let server = TestServer::start(None, move |request| {
-        if request.starts_with("POST /login") {
-            let number = count.fetch_add(1, Ordering::SeqCst) + 1;
-            let status = format!("200 OK\r\nset-cookie: refresh=hush-cookie-{number}");
-            json_response(&status, &json!({"access_token": format!("hush-grant-{number}.")}))
-        } else if request.contains(&format!("hush-grant-{}.", count.load(Ordering::SeqCst))) {
-            completion("Hi")
-        } else {
-            json_response("401 Unauthorized", &json!({}))
-        }
-    })
-    .await;
-    let cases = "{turns: [{message: a}, {message: b}]},".repeat(40);
-    let fields = format!("{TOKEN_LOGIN} secretRef: {{name: bot}}, concurrency: 8, tests: [{cases}]");
-    let mut parallel = Agent::new(&server.url, &server.url, &fields);
-    parallel.credentials = agent(&server, &server, TOKEN_LOGIN, "Hi").credentials;
-    assert_eq!(parallel.measure().await.unwrap().passed, 40);
-    assert!(logins(&server).len() < 20, "{}", logins(&server).len());
+async fn cases_share_a_login_if_the_app_ends_earlier_ones_or_limits_them() {
+    for (limit, needs_cookie, denial) in [
+        (usize::MAX, false, "401 Unauthorized"),
+        (usize::MAX, true, "401 Unauthorized"),
+        (usize::MAX, true, "403 Forbidden"),
+        (2, true, "403 Forbidden"),
+    ] {
+        let count = AtomicUsize::new(0);
+        let server = TestServer::start(None, move |request| {
+            let last = count.load(Ordering::SeqCst);
+            let has_cookie = request.contains(&format!("hush-cookie-{last}."));
+            if request.starts_with("POST /login") && last < limit {
+                let number = count.fetch_add(1, Ordering::SeqCst) + 1;
+                let status = format!("200 OK\r\nset-cookie: s=hush-cookie-{number}.");
+                json_response(&status, &json!({"access_token": format!("hush-grant-{number}.")}))
+            } else if request.contains("POST /v1")
+                && request.contains(&format!("hush-grant-{last}."))
+                && (has_cookie || !needs_cookie)
+            {
+                completion("Hi")
+            } else {
+                json_response(denial, &json!({}))
+            }
+        })
+        .await;
+        let cases = "{turns: [{message: a}, {message: b}]},".repeat(40);
+        let fields = format!("{TOKEN_LOGIN} secretRef: {{name: bot}}, concurrency: 8, tests: [{cases}]");
+        let mut parallel = Agent::new(&server.url, &server.url, &fields);
+        parallel.credentials = agent(&server, &server, TOKEN_LOGIN, "Hi").credentials;
+        let measured = parallel.measure().await.unwrap();
+        assert_eq!(measured.passed, 40, "{limit}, {needs_cookie}, {denial}: {measured:?}");
+        assert!(logins(&server).len() < 20, "{}", logins(&server).len());
+        let first_message = server.requests().iter().position(|request| request.starts_with("POST /v1")).unwrap();
+        assert_eq!(first_message, logins(&server).len(), "no login ends the session of a running conversation");
+    }
 }
 
 #[tokio::test]
