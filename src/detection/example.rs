@@ -28,14 +28,16 @@ const PUBLIC_HEADERS: &str = "accept accept-language anthropic-version mcp-proto
 const CREDENTIAL_ENDINGS: &str = "auth authorization credential jwt key passwd password pwd secret sig signature token";
 
 /// The beginnings of JSON Web Tokens, and of the keys of well-known vendors.
-const CREDENTIAL_STARTS: &str = "AIza AKIA eyJ ghp_ gsk_ hf_ sk- sk_ xox";
+const CREDENTIAL_STARTS: &str = "AIza AKIA eyJ ghp_ github_pat_ glpat- gsk_ hf_ sk- sk_ xox";
 
 const SHORTEST_KEY: usize = 20;
 
-/// A bearer token with or without the name of its header, or a URL with a password.
+/// A token with its scheme, or a URL or a connection string with a password or a key.
 static TOKEN_OR_PASSWORD: LazyLock<Regex> = LazyLock::new(|| {
-    let pattern = r"^([\w-]+: *)?[Bb]earer [!-~]{6,}$|^[\w+:.-]+://([^/?\s]*:[^/?\s]+@|\S*[?&;]([Pp]assword|pwd)=)";
-    Regex::new(pattern).expect("a valid pattern")
+    let token = r"^([\w-]+: *)?([Bb]earer [\w.~+/=|:-]{6,}|Token [\w.~+/=-]{20,})$";
+    let in_url = r"^[\w+:.-]+://[^/?\s]*:[^/?\s]+@";
+    let parameter = r"[?&;](?i-u:password|pwd|api[_-]?key|access_token|token|secret)=\S";
+    Regex::new(&[token, in_url, parameter].join("|")).expect("a valid pattern")
 });
 
 /// The path segments that precede the ID of a conversation.
@@ -181,7 +183,7 @@ pub(crate) fn names_credential(name: &str) -> bool {
 }
 
 fn looks_like_credential(text: &str) -> bool {
-    let is_one_word = text.len() >= SHORTEST_KEY && !text.contains(' ');
+    let is_one_word = text.len() >= SHORTEST_KEY && !text.contains([' ', '/']);
     let is_key = is_one_word && CREDENTIAL_STARTS.split(' ').any(|start| text.starts_with(start));
     // Other texts have the word too, such as "Basic plan".
     let login = text.split_once("Basic ").and_then(|(_, login)| String::from_utf8(STANDARD.decode(login).ok()?).ok());

@@ -17,7 +17,7 @@ use crate::text::{is_prose, names_prompt, some_of};
 
 /// YAML reads a file as one string if no key has a space after its colon.
 static KEY_WITHOUT_SPACE: LazyLock<Regex> =
-    LazyLock::new(|| Regex::new(r"^[A-Za-z_][A-Za-z0-9_-]*:[^/]").expect("a valid pattern"));
+    LazyLock::new(|| Regex::new(r"^\s*[A-Za-z_][A-Za-z0-9_-]*(:[^/]| *=)").expect("a valid pattern"));
 
 #[derive(Default)]
 pub(crate) struct FoundPrompts {
@@ -198,6 +198,7 @@ mod tests {
             ("prompt.yaml", "key: s3cr3t\nprompt: Note: refunds take five days."),
             ("prompt.YAML", "# Not for the judge.\nkey: !!int s3cr3t"),
             ("prompt.yml", "# Not for the judge.\nkey:s3cr3t\nprompt:Be brief and kind."),
+            ("prompt.yaml", "# Not for the judge.\n  key = s3cr3t\n  prompt = Be brief and kind."),
             ("prompt.yaml", "key: s3cr3t\n{% if rude %}\nprompt: Be brief and kind."),
             ("prompt.json", "{\"key\": \"s3cr3t\",\n\"prompt\": \"Be \"brief\" and kind.\"}"),
         ] {

@@ -150,6 +150,9 @@ impl CurlExample {
         if words.first().is_none_or(|program| program != "curl") {
             return Err("must be a command that starts with curl, or an existing file with one".to_owned());
         }
+        if words.iter().any(|word| word.starts_with("<<")) {
+            return Err("Serin runs no shell, so replace the here-document with -d 'BODY'".to_owned());
+        }
         let request = CurlFlags::try_parse_from(words).map_err(|error| flag_error(&error))?.request()?;
         let derived = request.derive(has_other_server)?;
         secrets.extend(derived.credentials.get("token").cloned());
@@ -273,7 +276,11 @@ impl CurlFlags {
 /// A value of `-F` without its media type, and without the quotes and escapes that Postman writes.
 fn form_value(value: &str) -> String {
     let value = value.rsplit_once(";type=").map_or(value, |(value, _)| value);
-    serde_json::from_str(value).unwrap_or_else(|_| value.trim_matches('"').to_owned())
+    let quoted = value.strip_prefix('"').and_then(|value| value.strip_suffix('"'));
+    // curl knows only these two escapes.
+    quoted.map_or(value.to_owned(), |text| {
+        Vec::from_iter(text.split(r"\\").map(|part| part.replace("\\\"", "\""))).join("\\")
+    })
 }
 
 #[cfg(test)]
@@ -320,6 +327,9 @@ mod tests {
             r#"-d '{"q": "a", "x": "Bearer s3cr3t"}'"#,
             r#"-d '{"q": "a", "x": ["Authorization: bearer s3cr3t", "kept"]}'"#,
             r#"-d '{"q": "a", "x": "Basic s3cr3tA6"}'"#.replace("s3cr3tA6", &STANDARD.encode("ann:s3cr3t")).as_str(),
+            "-d q=a --data-urlencode 'url=https://shop.example/?api_key=s3cr3t'",
+            r#"-d '{"q": "a", "x": "Server=db;Password=s3cr3t"}'"#,
+            r#"-d '{"q": "a", "x": "Token s3cr3t0123456789abcdef"}'"#,
             "-d q=a -d db=postgres://ann:s3cr3t@db/shop",
             "-G -d q=a -d db=a -d db=jdbc:mysql://db/shop?password=s3cr3t",
             r#"-d q=a --data-urlencode 'x={"model": "kept", "api_key": "s3cr3t"}'"#,
@@ -331,8 +341,14 @@ mod tests {
             assert_eq!(derived.omitted.len() + derived.credentials.len(), 1, "{flags}");
             assert_eq!(derived.contains("kept"), flags.contains("kept"), "{flags}");
         }
-        let harmless = r#"{"q": "Bearer bonds", "plan": "Basic plan", "page": "https://shop.example:8443/@ann"}"#;
+        let harmless = r#"{"q": "Bearer bonds?", "models": ["hf_meta-llama/Llama-3-8B"], "plan": "Basic plan", "page": "https://shop.example:8443/@ann"}"#;
         assert!(parse(&format!("curl host -d '{harmless}'")).unwrap().derived.omitted.is_empty());
+    }
+
+    #[test]
+    fn a_form_value_has_the_escapes_of_curl_and_a_here_document_is_named() {
+        assert_eq!(form_value(r#""C:\new \"a\" \\""#), r#"C:\new "a" \"#);
+        assert!(parse("curl host -d @- <<EOF\n{}\nEOF").err().unwrap().contains("here-document"));
     }
 
     #[test]
