@@ -231,8 +231,8 @@ pub fn sources_config(lease: &str) -> String {
     format!("{lease}-sources")
 }
 
-/// A key in that ConfigMap. Its Serin has turned off leader election, and no longer updates it.
-pub(crate) const ABANDONED_KEY: &str = "abandoned";
+/// A key in that ConfigMap, with the time when its Serin last started without leader election.
+pub(crate) const ABANDONED_KEY: &str = "abandonedAt";
 
 /// The name of the Secret with the signing keys of the OIDC issuer that an agent accepts.
 pub fn signing_keys(agent: &str) -> String {

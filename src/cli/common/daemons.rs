@@ -70,9 +70,10 @@ impl SerinStates {
             // Without the right to read the Lease, nobody can tell.
             let lease = server.get(&lease).await.ok().flatten();
             let state = SerinState::new(config, lease.as_deref(), now)?;
-            let is_marked = config.at("/data")?[ABANDONED_KEY].is_string();
-            let is_abandoned = state.stopped_at.is_some()
-                && (is_marked || has_turned_off_lease(server, config.namespace(), name).await);
+            let Some(stopped_at) = state.stopped_at else { return Some(state) };
+            let marked_at = config.at("/data")?[ABANDONED_KEY].as_str().and_then(|time| time.parse().ok());
+            let is_abandoned =
+                marked_at >= Some(stopped_at) || has_turned_off_lease(server, config.namespace(), name).await;
             Some(if is_abandoned { state.abandoned() } else { state })
         });
         let found: Vec<SerinState> = join_all(states).await.into_iter().flatten().collect();
@@ -178,7 +179,7 @@ impl SerinState {
         if self.is_abandoned {
             let namespace = &self.namespace;
             return vec![format!(
-                "cannot check whether Serin in namespace {namespace} is running, because it has no Lease"
+                "cannot check whether Serin in namespace {namespace} is running, because leader election is off"
             )];
         }
         let stopped = self.stopped_at.map(|at| {

@@ -104,16 +104,15 @@ impl Controller {
     }
 
     /// Without leader election, marks the ConfigMap that this installation has published with it.
-    /// `serin status` would take the old Lease for an outage. A leader removes the mark.
+    /// `serin status` would take the old Lease for an outage. A later renewal outdates the mark.
     pub(crate) async fn abandon_published_sources(&self, leading: &Leading) -> Result<(), PassError> {
         // No two installations watch the same namespaces.
         let watched = self.sources_status().namespaces;
         for live in self.cluster.list_labelled(&Kind::CONFIG_MAP, None, SOURCES_LABEL).await? {
-            let data = &live.fields()["data"];
-            let status = data[SourcesStatus::KEY].as_str().and_then(SourcesStatus::from_yaml);
-            if status.is_some_and(|status| status.namespaces == watched) && data[ABANDONED_KEY].is_null() {
+            let status = live.fields()["data"][SourcesStatus::KEY].as_str().and_then(SourcesStatus::from_yaml);
+            if status.is_some_and(|status| status.namespaces == watched) {
                 let mut object = owned_fields(&live, FieldManager::Rollout, Part::Main);
-                object.set(&["data", ABANDONED_KEY], "true");
+                object.set(&["data", ABANDONED_KEY], self.clock.now().to_string());
                 let expect = Expect::of(Some(&live));
                 let write = Apply { object, manager: FieldManager::Rollout, expect, part: Part::Main };
                 self.cluster.as_leader(leading)?.apply(&write).await?;

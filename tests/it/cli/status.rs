@@ -191,16 +191,14 @@ async fn a_push_without_effect_is_reported() {
     let [repo, namespace] = [format!("--repo={}", site.repo()), format!("--default-namespace={}", site.namespace)];
     site.start_with_flags(&[&repo, &namespace, "--no-lease"]).await;
     let unknown = format!(
-        "warning: cannot check whether Serin in namespace {} is running, because it has no Lease\n",
+        "warning: cannot check whether Serin in namespace {} is running, because leader election is off\n",
         site.namespace
     );
     site.until("the old state is marked", || async { status(&[]).stderr == unknown }).await;
-    site.terminate().await;
-    site.start().await;
-    site.until("a leader has removed the mark", || async {
-        site.get("configmaps", "serin-sources").await.unwrap()["data"]["abandoned"].is_null()
-    })
-    .await;
+
+    // A leader has renewed the Lease after that start.
+    site.edit("configmaps", "serin-sources", &json!({"data": {"abandonedAt": "2025-12-31T00:00:00Z"}})).await;
+    assert!(status(&[]).stderr.starts_with(&stopped));
 }
 
 #[tokio::test]

@@ -214,8 +214,11 @@ impl Site {
         let disk = *self.disk.lock().expect("never poisoned");
         let wrapper = disk.map_or_else(Vec::new, |disk| disk.command(&mirrors));
         let serin = [env!("CARGO_BIN_EXE_serin").to_owned()];
-        let defaults =
+        let mut defaults =
             Vec::from_iter(defaults.into_iter().filter(|it| source.iter().all(|flag| name(flag) != name(it))));
+        if source.iter().any(|flag| flag == "--no-lease") {
+            defaults.retain(|flag| !flag.starts_with("--lease-"));
+        }
         let command = [&wrapper[..], &serin, &defaults, source].concat();
         let process = Running::start(Path::new(&command[0]), &command[1..], log.clone());
         Daemon { process, port, log }
