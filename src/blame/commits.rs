@@ -79,7 +79,7 @@ impl ChangedPaths<'_> {
         Ok(None)
     }
 
-    async fn files(&self, commit: &CommitSha) -> Result<Snapshot, RepositoryError> {
+    pub(crate) async fn files(&self, commit: &CommitSha) -> Result<Snapshot, RepositoryError> {
         let mut all = Snapshot { commit: commit.clone(), files: OrdMap::new(), skipped: BTreeMap::new() };
         for path in self.paths {
             if let Some(blob) = self.repository.blob_at(commit, path).await? {

@@ -13,7 +13,7 @@ use super::replaced;
 use super::tool_report::{DeployChange, ResolvedRevision, ToolReport};
 use crate::api::conditions::{ConditionType, Reason};
 use crate::api::version::{Version, maintains_stable};
-use crate::api::workload::{pod_source, revert_paths};
+use crate::api::workload::{ReleaseStamp, pod_source, revert_paths};
 use crate::ids::{CommitSha, Digest};
 use crate::manifest::workload::followed::rejoin;
 use crate::object::Object;
@@ -191,6 +191,15 @@ impl FollowInput<'_> {
     /// Whether the live version is not the recorded one.
     pub(crate) fn is_new(&self) -> bool {
         self.digest() != self.before.digest()
+    }
+
+    /// Whether the Deployment may have got its `live` stamp after its version appeared.
+    pub(crate) fn has_changed_only_stamp(&self, live: &ReleaseStamp) -> bool {
+        let Ok(joined) = &self.joined else { return false };
+        let is_own = ReleaseStamp::of(&joined.version.pod_template()) == *live;
+        // A return to the version's own stamp leaves an entry for stable.
+        let has_returned = self.is_stable(&self.before) && self.before.delivery.stamps.contains_key(&joined.digest);
+        !self.is_new() && (!is_own || has_returned)
     }
 
     pub(crate) fn needs_tool_report(&self) -> bool {

@@ -37,8 +37,8 @@ pub(crate) struct ToolReport {
     /// `None`: Serin has read no release.
     pub(crate) activity: Option<ToolActivity>,
     pub(crate) error: Option<ReportedError>,
-    /// The ConfigMaps that do not wait for a failed release: another tool applies them, and the
-    /// last change leaves the release as it is.
+    /// The ConfigMaps that do not wait for a failed release: another tool applies them, and no
+    /// undeployed commit edits them together with the release.
     pub(crate) independent: BTreeSet<ObjectKey>,
     /// Whether only the label of a chart can confirm a commit. It says nothing about later ones.
     pub(crate) is_chart_label: bool,

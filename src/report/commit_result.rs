@@ -277,6 +277,13 @@ pub(crate) fn result_of_deployment(
     {
         return Some(ChangeResult::not_applied(why));
     }
+    // A later commit can have its rollout while the tool still retries this one.
+    if let Some(why) = &explained
+        && delivery != CommitDelivery::Unconfirmed
+        && record.change_log().iter().any(|change| change.commit == *commit && change.is_undeployed())
+    {
+        return Some(ChangeResult::Pending(why.clone()));
+    }
     if let Some(message) = status.failed_check_of(commit) {
         return Some(ChangeResult::Kept(message));
     }

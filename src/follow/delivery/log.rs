@@ -17,7 +17,14 @@ pub(super) fn updated(seen: &FollowInput<'_>, record: &DeployRecord) -> Vec<Trac
         if record.is_in_place {
             mark_redeployed(&mut log, record);
         }
-        mark_deployed(&mut log, record);
+        if seen.tool.independent.is_empty() {
+            mark_deployed(&mut log, record);
+        } else {
+            // Another tool has brought this version, so earlier commits may still be missing.
+            for change in log.iter_mut().filter(|change| record.is_made_by(&change.commit)) {
+                change.state = ChangeState::Deployed;
+            }
+        }
     }
     // An upgrade adds nothing to the state of an agent at rest.
     if log == record.change_log() { record.delivery.log.clone() } else { log }

@@ -7,7 +7,7 @@ use crate::api::duration::after;
 use crate::follow::assess::FollowInput;
 use crate::follow::tool_report::ReportedError;
 use crate::ids::CommitSha;
-use crate::rollout::state::delivery::{ChangeState, ToolProblem};
+use crate::rollout::state::delivery::{ChangeState, ToolProblem, TrackedChange};
 use crate::rollout::state::followed::DeployRecord;
 
 /// How long an error must last. Flux notes a new revision before it resets its conditions.
@@ -30,9 +30,12 @@ pub(super) fn of(seen: &FollowInput<'_>, record: &DeployRecord) -> Option<ToolPr
         ErrorScope::Attempt | ErrorScope::Check => attempted.as_ref().or(seen.pushed.as_ref()),
         ErrorScope::Latest { .. } => seen.pushed.as_ref(),
     };
+    // If another tool has deployed the last commit, the error is about an earlier one.
+    let undeployed = record.change_log().into_iter().find(TrackedChange::is_undeployed).map(|change| change.commit);
+    let is_independent = !seen.tool.independent.is_empty() && commit.is_some_and(|commit| record.is_made_by(commit));
+    let commit = if is_independent { undeployed.as_ref() } else { commit };
     // Serin has its own verdict on a version that is applied.
-    let is_harmless =
-        error.scope == ErrorScope::Check || error.state == ProblemState::Paused || !seen.tool.independent.is_empty();
+    let is_harmless = error.scope == ErrorScope::Check || error.state == ProblemState::Paused;
     let commit = commit.filter(|commit| !(is_applied(record, commit) || is_harmless && record.is_made_by(commit)));
     // A rejection also fails the tool's hook. Once git has moved on, the tool only has to fetch.
     let commit = commit.filter(|commit| seen.pushed.as_ref() == Some(commit) || !is_rejected(seen, record, commit));

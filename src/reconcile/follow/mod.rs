@@ -10,6 +10,7 @@
 //! | `history` | reads the commits to `revertPaths` |
 //! | `tool` | resolves the revisions of Flux and Argo CD to those commits |
 //! | `chart_label` | finds the commit that plain Helm has deployed, by the label `helm.sh/chart` |
+//! | `independent` | finds the ConfigMaps that do not wait for a failed release |
 //! | `delivery` | reads the new commits, and the hooks that wait for the verdict |
 //! | `tests_in_git` | finds a commit that has also changed the tests |
 //! | `memory` | keeps what the next pass need not read again, and times the settling |
@@ -19,6 +20,7 @@ pub(crate) mod app;
 mod chart_label;
 mod delivery;
 pub(crate) mod history;
+mod independent;
 pub(crate) mod live;
 pub(super) mod memory;
 pub(super) mod orphan;
@@ -172,7 +174,7 @@ impl Controller {
             && let Some(deployment) = deployment
         {
             release = live::applier_of(cluster, deployment, namespaces).await;
-            let tool = ToolReader { cluster, paths, known: &seen.before, namespaces };
+            let tool = ToolReader { cluster, paths, seen, namespaces };
             seen.tool = tool.report(deployment, release.as_deref()).await?;
         }
         let branch = source.options.branch.as_ref();

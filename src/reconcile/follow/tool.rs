@@ -6,7 +6,6 @@
 
 use std::collections::BTreeSet;
 
-use super::chart_label::commit_of_label;
 use super::history::{MAX_COMMITS, RevertPaths};
 use super::live::{applier_of, config_maps_of};
 use crate::api::deploy_tool::{
@@ -14,19 +13,18 @@ use crate::api::deploy_tool::{
 };
 use crate::api::names::REVISION_ANNOTATION;
 use crate::api::other_tools::HookTime;
-use crate::api::workload::ReleaseStamp;
 use crate::blame::CommitEdit;
 use crate::cluster::ClusterReader;
+use crate::follow::assess::FollowInput;
 use crate::follow::tool_report::{ReportedError, ToolReport};
 use crate::git::{LastChange, RepositoryError};
 use crate::ids::CommitSha;
 use crate::object::{Object, ObjectKey};
 use crate::reconcile::all_of;
-use crate::rollout::state::followed::DeployRecord;
 use crate::text::some_of;
 
 /// The kinds from which a HelmRelease gets its chart, some time after the parent has applied them.
-const CHART_SOURCES: [&str; 5] = ["Bucket", "GitRepository", "HelmChart", "HelmRepository", "OCIRepository"];
+pub(super) const CHART_SOURCES: [&str; 5] = ["Bucket", "GitRepository", "HelmChart", "HelmRepository", "OCIRepository"];
 
 /// Revisions, as the branch knows them.
 #[derive(Default)]
@@ -47,8 +45,8 @@ struct ToolProgress {
 pub(super) struct ToolReader<'a> {
     pub(super) cluster: &'a dyn ClusterReader,
     pub(super) paths: &'a RevertPaths<'a>,
-    /// What earlier reports have shown.
-    pub(super) known: &'a DeployRecord,
+    /// Its record has what earlier reports have shown.
+    pub(super) seen: &'a FollowInput<'a>,
     /// See `Rules::tool_namespaces`.
     pub(super) namespaces: &'a [String],
 }
@@ -61,7 +59,7 @@ impl ToolReader<'_> {
     ) -> Result<ToolReport, RepositoryError> {
         let mut of_tool = match release {
             Some(release) => self.of_release(ToolStatus(release), &self.parts_of(deployment).await).await?,
-            None => self.of_chart_label(deployment).await?,
+            None => ToolReport { unconfirmed: unreadable(deployment), ..self.of_chart_label(deployment).await? },
         };
         let has_given_up = |activity: &ToolActivity| {
             activity.missing.is_some() && activity.phase == ToolPhase::Idle && !activity.has_newer_release
@@ -75,42 +73,6 @@ impl ToolReader<'_> {
         let Some(revision) = annotated.filter(|revision| revision.commit().is_some()) else { return Ok(of_tool) };
         let ToolReport { begun, activity, error, independent, .. } = of_tool;
         Ok(ToolReport { begun, activity, error, independent, ..self.of_pipeline(revision).await? })
-    }
-
-    /// The report for a `deployment` whose release Serin cannot read, as with plain Helm.
-    async fn of_chart_label(&self, deployment: &Object) -> Result<ToolReport, RepositoryError> {
-        let mut report = ToolReport { unconfirmed: unreadable(deployment), ..ToolReport::default() };
-        let stamp = ReleaseStamp::of(&deployment.spec()["template"]);
-        // A tool that has named a commit will do so again.
-        if !stamp.chart.is_empty() && self.known.revision().is_none() {
-            report.is_chart_label = true;
-            report.applied = commit_of_label(self.paths, &stamp.chart, self.known).await?;
-        }
-        Ok(report)
-    }
-
-    /// See [`ToolReport::independent`].
-    async fn independent_config_maps(
-        &self,
-        deployment: &Object,
-        release: ToolStatus<'_>,
-    ) -> Result<BTreeSet<ObjectKey>, RepositoryError> {
-        let mut config_maps = all_of(self.cluster, &config_maps_of(deployment)).await.unwrap_or_default();
-        config_maps.retain(|config_map| DeployTool::differs(config_map, deployment));
-        if !config_maps.is_empty()
-            && let Some(change) = self.last_change(Some(self.paths.tip)).await?
-        {
-            let Some(edits) = self.edits(None, &change).await? else { return Ok(BTreeSet::new()) };
-            let inputs = [vec![release.0.key(), deployment.key()], release.values_sources()].concat();
-            for edits in edits.chunk_by(|one, other| one.place.file == other.place.file) {
-                if edits.iter().any(|edit| inputs.iter().any(|input| is_in_object(edit, input)))
-                    || self.paths.is_in_chart(&change.commit, &edits[0].place.file).await?
-                {
-                    return Ok(BTreeSet::new());
-                }
-            }
-        }
-        Ok(config_maps.iter().map(|config_map| config_map.key()).collect())
     }
 
     async fn parts_of(&self, deployment: &Object) -> VersionParts {
@@ -240,7 +202,8 @@ impl ToolReader<'_> {
     ) -> Result<Vec<CommitSha>, RepositoryError> {
         let mut overtaken = Vec::new();
         for _ in 0..MAX_COMMITS {
-            let Some(current) = change.filter(|change| self.known.changes.applied.as_ref() != Some(&change.commit))
+            let Some(current) =
+                change.filter(|change| self.seen.before.changes.applied.as_ref() != Some(&change.commit))
             else {
                 break;
             };
@@ -252,8 +215,9 @@ impl ToolReader<'_> {
             }
             change = self.last_change(current.parent.as_ref()).await?;
         }
-        let earlier =
-            Vec::from_iter(self.known.changes.overtaken.iter().filter(|commit| !overtaken.contains(commit)).cloned());
+        let earlier = Vec::from_iter(
+            self.seen.before.changes.overtaken.iter().filter(|commit| !overtaken.contains(commit)).cloned(),
+        );
         Ok(overtaken.into_iter().chain(earlier).take(MAX_COMMITS).collect())
     }
 
@@ -300,7 +264,7 @@ impl ToolReader<'_> {
     }
 
     /// The edits of a `change`, or all up to it `since` a commit. `None`: they are too large.
-    async fn edits(
+    pub(super) async fn edits(
         &self,
         since: Option<&CommitSha>,
         change: &LastChange,
@@ -368,7 +332,7 @@ fn is_in_manifest(edit: &CommitEdit, ToolStatus(release): ToolStatus<'_>) -> boo
     is_in_object(edit, &release.key())
 }
 
-fn is_in_object(edit: &CommitEdit, key: &ObjectKey) -> bool {
+pub(super) fn is_in_object(edit: &CommitEdit, key: &ObjectKey) -> bool {
     let document = &edit.place.document;
     key.kind.kind == document.kind && key.name == document.name
 }

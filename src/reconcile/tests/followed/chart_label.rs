@@ -102,15 +102,19 @@ fn the_label_shows_that_plain_helm_has_deployed_a_new_version_of_the_chart() {
         [("1.0.1", "shop", "bot-1.0.1"), ("1.0.0", "shop", "bot-1.0.0"), ("2.0.0+a", "store", "bot-2.0.0_a")]
     {
         let commit = push_chart(&mut test, version, "shop", host);
-        test.assert_result(&commit, "Pending(\"waiting for the commit to change the pods");
+        test.assert_result(&commit, "Pending(\"waiting for ");
         upgrade(&mut test, label);
         test.assert_result(&commit, "Live(");
         // `serin wait` of all releases reads this.
         assert!(test.published("prod/agent/status.yaml").contains(&format!("applied: {commit}")));
     }
-    test.push_files(&[(CHART, test.in_git(CHART) + "dependencies: [{name: app, alias: web, version: 3.1.0}]")]);
-    upgrade(&mut test, "web-3.1.0");
-    test.assert_result(&test.repository.tip(&test.branch).unwrap(), "Live(");
+    // The pipeline of a commit can run after the next push.
+    let earlier = push_chart(&mut test, "2.1.0", "store", "store");
+    let later = push_chart(&mut test, "2.2.0", "store", "store");
+    upgrade(&mut test, "bot-2.1.0");
+    test.assert_result(&earlier, "Live(");
+    test.assert_result(&later, "Pending");
+    upgrade(&mut test, "bot-2.2.0");
     assert_eq!(test.started_rollouts(), 0);
 
     // Helm still reports no commits, and those that only changed the label are no suspects.
@@ -122,15 +126,29 @@ fn the_label_shows_that_plain_helm_has_deployed_a_new_version_of_the_chart() {
 
 #[test]
 fn a_label_that_is_older_than_the_commit_shows_nothing() {
-    let mut test = with_chart();
-    let unchanged = push_chart(&mut test, "1.0.0", "shop", "store");
-    test.assert_result(&unchanged, "Pending");
-    push_chart(&mut test, "1.0.1", "store", "market");
-    let returned = push_chart(&mut test, "1.0.0", "brief", "rude");
-    test.assert_result(&returned, "Pending");
-
-    test.push_files(&[("app/charts/db/Chart.yaml", "name: db\nversion: 1.0.0\n".to_owned())]);
-    test.assert_result(&test.repository.tip(&test.branch).unwrap(), "Pending");
+    let with =
+        |version| format!("name: bot\nversion: 1.0.0\ndependencies: [{{name: app, alias: web, version: '{version}'}}]");
+    let second = "app/second/Chart.yaml";
+    for commits in [
+        vec![(VALUES, FIRST.replace("shop", "store"))],
+        vec![(CHART, with("3.2.0")), (CHART, with("3.1.0"))],
+        vec![(CHART, with("3.1.x")), (CHART, with("3.1.0"))],
+        vec![(second, with("3.1.0"))],
+        vec![(second, with("3.0.0")), (second, with("3.1.0"))],
+    ] {
+        let mut test = installed();
+        test.write(CHART, &with("3.0.0"));
+        upgrade(&mut test, "web-3.0.0");
+        let mut test = joined(test, "replicas: 2", STEPS);
+        test.push_files(&[(CHART, with("3.1.0"))]);
+        upgrade(&mut test, "web-3.1.0");
+        test.assert_result(&test.repository.tip(&test.branch).unwrap(), "Live(");
+        for commit in &commits {
+            test.push_files(std::slice::from_ref(commit));
+            let result = test.result_of(&test.repository.tip(&test.branch).unwrap());
+            assert!(result.starts_with("Pending"), "{commits:?}: {result}");
+        }
+    }
 }
 
 #[test]

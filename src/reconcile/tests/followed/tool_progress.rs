@@ -99,9 +99,15 @@ fn a_failed_helm_hook_holds_a_new_prompt_only_if_it_runs_before_the_upgrade() {
     }
 }
 
-/// A HelmRelease has rolled a commit back. Then its parent applies a commit with a new prompt, which
-/// also writes these `files`. `marks` is the metadata of the prompt's ConfigMap.
-fn prompt_after_failed_upgrade(marks: &Value, files: &[(&str, &str)]) -> (AgentTest, CommitSha) {
+struct FailedUpgrade {
+    test: AgentTest,
+    failed: CommitSha,
+    prompt: CommitSha,
+}
+
+/// A HelmRelease has rolled a commit back. Then its parent applies a commit with a new prompt,
+/// which also writes these `files`. `marks` is the metadata of the prompt's ConfigMap.
+fn prompt_after_failed_upgrade(marks: &Value, files: &[(&str, &str)]) -> FailedUpgrade {
     let mut test = deployed_by(RELEASE);
     let prompt = key(Kind::CONFIG_MAP, "prompt");
     test.cluster.edit("helm", &prompt, |live| live.merge(&json!({"metadata": {"annotations": null}}))).unwrap();
@@ -110,7 +116,9 @@ fn prompt_after_failed_upgrade(marks: &Value, files: &[(&str, &str)]) -> (AgentT
         .map(|(kind, reason)| json!({"type": kind, "status": "False", "reason": reason}));
     let stalled = json!({"type": "Stalled", "status": "True", "reason": "RetriesExceeded"});
     let status = json!({"lastAttemptedRevision": "7.0.0", "conditions": [conditions[0], conditions[1], stalled]});
-    test.tool_reports(RELEASE, &json!({"metadata": applied_by(KUSTOMIZATION), "status": status}));
+    let spec = json!({"valuesFrom": [{"kind": "ConfigMap", "name": "values"}]});
+    test.tool_reports(RELEASE, &json!({"metadata": applied_by(KUSTOMIZATION), "spec": spec, "status": status}));
+    test.tool_reports(RELEASE, &json!({"status": {"history": [{"lastDeployed": test.clock.now()}]}}));
     let failed = test.set("chart: 7", "chart: 9");
     test.tool_reports(KUSTOMIZATION, &json!({"status": of_flux(failed.as_str())}));
     test.run_for(60);
@@ -123,16 +131,23 @@ fn prompt_after_failed_upgrade(marks: &Value, files: &[(&str, &str)]) -> (AgentT
     test.tool_reports(KUSTOMIZATION, &json!({"status": of_flux(commit.as_str())}));
     test.cluster.edit("helm", &prompt, |live| live.set(&["data", "PROMPT"], "kind")).unwrap();
     test.run_for(400);
-    (test, commit)
+    FailedUpgrade { test, failed, prompt: commit }
 }
 
 #[test]
 fn a_failed_helm_release_does_not_hold_a_prompt_that_it_does_not_apply() {
     for marks in [applied_by(KUSTOMIZATION), json!({})] {
-        let (test, commit) = prompt_after_failed_upgrade(&marks, &[]);
+        let FailedUpgrade { mut test, failed, prompt } = prompt_after_failed_upgrade(&marks, &[]);
         assert_eq!(test.versions(), ["2 bot:1.0.0 kind", "none"], "{}", test.message());
-        assert!(!test.message().contains("failed to deploy"), "{}", test.message());
-        test.assert_result(&commit, "Live(");
+        test.assert_result(&prompt, "Live(");
+        test.assert_result(&failed, "Failed(");
+        test.assert_status(AgentHealth::Degraded, &format!("has failed to deploy commit {}", failed.short()));
+
+        let fix = test.set("chart: 9", "chart: 10");
+        test.tool_reports(KUSTOMIZATION, &json!({"status": of_flux(fix.as_str())}));
+        test.tool_reports(RELEASE, &json!({"status": of_flux("7.0.0")}));
+        test.run_for(30);
+        assert_eq!(test.health().0, AgentHealth::Healthy, "{}", test.message());
     }
 }
 
@@ -144,10 +159,12 @@ fn a_failed_helm_release_holds_its_own_prompt_and_one_that_comes_with_its_edit()
         (applied_by(RELEASE), &[][..]),
         (json!({"annotations": {"helm.sh/hook": "pre-upgrade"}}), &[]),
         (applied_by(KUSTOMIZATION), &[("app/release.yaml", release)]),
+        (applied_by(KUSTOMIZATION), &[("app/helm-values.yaml", "tag: 2.0.0")]),
     ] {
-        let (test, commit) = prompt_after_failed_upgrade(&marks, files);
+        let FailedUpgrade { mut test, prompt, .. } = prompt_after_failed_upgrade(&marks, files);
+        test.assert_result(&prompt, "Failed(\"HelmRelease prod/bot has failed to deploy");
+        test.push_files(&[("app/README.md", "A bot".to_owned())]);
         assert_eq!(test.started_rollouts(), 0, "{marks}");
-        test.assert_result(&commit, "Failed(\"HelmRelease prod/bot has failed to deploy");
     }
 }
 

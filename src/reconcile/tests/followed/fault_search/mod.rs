@@ -238,7 +238,7 @@ fn commits_after(test: &AgentTest, stable: &BTreeSet<String>) -> Vec<PodChange> 
     changes
 }
 
-/// Whether the `message` leaves the revert to a person. It is an error if git contradicts its reason.
+/// Whether the `message` leaves the revert to a person. Fails if git contradicts its reason.
 fn needs_choice(message: &str, unreleased: &[PodChange]) -> Result<bool, String> {
     let named = Vec::from_iter(unreleased.iter().filter(|change| message.contains(change.commit.short())));
     let earlier = &unreleased[1..];
