@@ -25,6 +25,12 @@
     input: ' graph node=(model|call_model|answer_question|llm_with_tools) '
     old: '(passed|failed \(.*\)): <aside>'
     new: '(passed|failed \(.*\)): (<aside><answer>|<answer><aside>|<answer>)'
+  - why: If the answering node has no field that Serin reads, the message of another node is the only text.
+    note: Text in some graph nodes, tuples and typed JSON was an empty answer
+    kind: response
+    input: ' graph node=(model|call_model|answer_question|llm_with_tools) inner='
+    old: 'failed \(empty answer\)'
+    new: '(passed|failed \(.*\)): (<aside>)+'
   - why: Progress messages are the answer if neither version has another text.
     note: Text only in `progress` events or an A2A status was an empty answer
     kind: response
@@ -125,6 +131,18 @@
     input: ' graph .*inner='
     old: '(passed|failed \(.*\)): .*<aside>.*'
     new: '(passed|failed \(.*\)): (<aside>)?<answer>(<aside>)?'
+  - why: Of two other nodes, the one that is named like metadata no longer counts.
+    note: The text of a graph node such as `reasoning` joined the answer
+    kind: response
+    input: ' graph .*inner=.* inner='
+    old: '(passed|failed \(.*\)): <aside><aside>'
+    new: '(passed|failed \(.*\)): <aside>'
+  - why: Both versions fail on their answer, and would pass on a thought. Serin may then have graded the wrong text.
+    note: The text of a graph node such as `reasoning` joined the answer
+    kind: response
+    input: ' graph .*inner='
+    old: 'passed: ((<aside>)+<answer>(<aside>)*|<answer>(<aside>)+)'
+    new: 'error \(names answerPath\)'
   - why: An empty answer must not pass on the text of another node.
     note: The text of a graph node such as `reasoning` joined the answer
     kind: response
@@ -137,6 +155,12 @@
     input: ' plain .*(within|last)=(\[\]|\{\})'
     old: '(passed|failed \(.*\)): .*(\[\]|\{\}).*'
     new: '(passed|failed \(.*\)): .+'
+  - why: Without the empty list, the stream has other data that would pass, so Serin may have graded the wrong text.
+    note: A `[]` or `{}` after plain text joined the answer
+    kind: response
+    input: ' plain .*(within|last)=(\[\]|\{\}).* aside='
+    old: 'failed \(.*\): .*(\[\]|\{\}).*'
+    new: 'error \(names answerPath\)'
   - why: Without Argo CD, the team's selector must not include stable.
     note: Stable got the label `app.kubernetes.io/instance` of any Deployment
     kind: cluster

@@ -97,7 +97,7 @@ impl AnsweredBy {
             !is_blank || !event.is_final()
         } else {
             // A single word, such as the name of the next node, is a label.
-            field.text.contains(' ')
+            is_blank || field.text.contains(' ')
         };
         if is_answer { Self::OtherNode } else { self }
     }
