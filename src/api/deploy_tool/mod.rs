@@ -76,7 +76,7 @@ impl DeployTool {
     }
 
     /// Whether the tool of a `deployment` is known not to apply a `config_map`.
-    pub(crate) fn differs(config_map: &Object, deployment: &Object) -> bool {
+    pub(crate) fn has_other_tool(config_map: &Object, deployment: &Object) -> bool {
         let own = Self::of(deployment);
         match Self::of(config_map) {
             // Flux and Argo CD can take over a Helm release.

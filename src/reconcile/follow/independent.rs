@@ -17,7 +17,7 @@ impl ToolReader<'_> {
         release: ToolStatus<'_>,
     ) -> Result<BTreeSet<ObjectKey>, RepositoryError> {
         let mut config_maps = all_of(self.cluster, &config_maps_of(deployment)).await.unwrap_or_default();
-        config_maps.retain(|config_map| DeployTool::differs(config_map, deployment));
+        config_maps.retain(|config_map| DeployTool::has_other_tool(config_map, deployment));
         if config_maps.is_empty() {
             return Ok(BTreeSet::new());
         }

@@ -166,3 +166,20 @@ fn a_bad_release_with_a_new_version_of_the_chart_is_reverted() {
     test.run_for(400);
     test.assert_result(&fix, "Live(");
 }
+
+#[test]
+fn a_new_version_of_the_chart_gets_the_verdict_on_a_moved_tag() {
+    let mut test = installed();
+    push_image(&test, "01");
+    push_chart(&mut test, "1.0.0", "1.0.0", "latest");
+    upgrade(&mut test, "bot-1.0.0");
+    let mut test = joined(test, "replicas: 2", STEPS);
+    let commit = push_chart(&mut test, "1.0.1", "shop", "shop");
+    push_image(&test, "02");
+    upgrade(&mut test, "bot-1.0.1");
+    test.run_looking(90, |test| test.assert_result(&commit, "Pending"));
+    test.abort_in_cluster();
+    test.run_for(60);
+    test.assert_result(&commit, "Failed");
+    assert_eq!(test.commits("roll back"), 0);
+}
