@@ -109,7 +109,7 @@ impl Controller {
         // No two installations watch the same namespaces.
         let watched = self.sources_status().namespaces;
         for live in self.cluster.list_labelled(&Kind::CONFIG_MAP, None, SOURCES_LABEL).await? {
-            let status = live.fields()["data"][SourcesStatus::KEY].as_str().and_then(SourcesStatus::from_yaml);
+            let status = live.at("/data").and_then(|data| SourcesStatus::from_yaml(data[SourcesStatus::KEY].as_str()?));
             if status.is_some_and(|status| status.namespaces == watched) {
                 let mut object = owned_fields(&live, FieldManager::Rollout, Part::Main);
                 object.set(&["data", ABANDONED_KEY], self.clock.now().to_string());
