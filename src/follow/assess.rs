@@ -193,13 +193,16 @@ impl FollowInput<'_> {
         self.digest() != self.before.digest()
     }
 
-    /// Whether the Deployment may have got its `live` stamp after its version appeared.
-    pub(crate) fn has_changed_only_stamp(&self, live: &ReleaseStamp) -> bool {
-        let Ok(joined) = &self.joined else { return false };
-        let is_own = ReleaseStamp::of(&joined.version.pod_template()) == *live;
-        // A return to the version's own stamp leaves an entry for stable.
-        let has_returned = self.is_stable(&self.before) && self.before.delivery.stamps.contains_key(&joined.digest);
-        !self.is_new() && (!is_own || has_returned)
+    /// The pods' `helm.sh/chart`, unless the tool has named a commit, and so will do that again.
+    pub(crate) fn chart_label(&self) -> Option<&str> {
+        Some(self.delivery.stamp.chart.as_str()).filter(|label| !label.is_empty() && self.before.revision().is_none())
+    }
+
+    /// Whether that label has changed without the version, and the record still has the old one.
+    pub(crate) fn has_new_chart_label(&self) -> bool {
+        let (Ok(joined), Some(label)) = (&self.joined, self.chart_label()) else { return false };
+        let own = ReleaseStamp::of(&joined.version.pod_template());
+        !self.is_new() && self.before.delivery.stamps.get(&joined.digest).unwrap_or(&own).chart != label
     }
 
     pub(crate) fn needs_tool_report(&self) -> bool {
@@ -225,7 +228,7 @@ impl FollowInput<'_> {
 
     pub(crate) fn unrecorded_change(&self) -> Option<UnrecordedChange> {
         let applied = self.changes().applied;
-        if !self.is_new() && applied == self.before.changes.applied {
+        if !self.is_new() && !self.has_new_chart_label() && applied == self.before.changes.applied {
             return None;
         }
         Some(UnrecordedChange { digest: self.digest().cloned(), applied })

@@ -7,14 +7,11 @@ use serde_json::Value;
 
 use super::history::{MAX_COMMITS, RevertPaths};
 use super::tool::ToolReader;
-use crate::api::workload::ReleaseStamp;
 use crate::blame::ChangedPaths;
 use crate::follow::tool_report::ToolReport;
-use crate::git::{LastChange, RepositoryError};
+use crate::git::{LastChange, RepositoryError, Snapshot};
 use crate::ids::CommitSha;
-use crate::object::Object;
 use crate::render::CHART_FILE;
-use crate::rollout::state::delivery::{ChangeState, TrackedChange};
 
 /// Real charts describe themselves in a few kilobytes.
 const MAX_CHART_FILE_BYTES: u64 = 1 << 20;
@@ -38,61 +35,61 @@ impl ChartVersion {
 }
 
 impl ToolReader<'_> {
-    /// The report for a `deployment` whose release Serin cannot read, as with plain Helm.
-    pub(super) async fn of_chart_label(&self, deployment: &Object) -> Result<ToolReport, RepositoryError> {
-        let mut report = ToolReport::default();
-        let stamp = ReleaseStamp::of(&deployment.spec()["template"]);
-        // A tool that has named a commit will do so again.
-        report.is_chart_label = !stamp.chart.is_empty() && self.seen.before.revision().is_none();
-        if report.is_chart_label
-            && self.seen.has_changed_only_stamp(&stamp)
-            && let Some(pushed) = &self.seen.pushed
+    /// The report for a Deployment whose release Serin cannot read, as with plain Helm.
+    pub(super) async fn of_chart_label(&self) -> Result<ToolReport, RepositoryError> {
+        let seen = self.seen;
+        let Some(label) = seen.chart_label() else { return Ok(ToolReport::default()) };
+        let mut report = ToolReport { is_chart_label: true, ..ToolReport::default() };
+        let confirmed = seen.before.changes.applied.as_ref().filter(|_| !seen.is_new());
+        if let Some(pushed) = &seen.pushed
+            && (seen.has_new_chart_label() || confirmed.is_some())
         {
-            report.applied =
-                match commit_of_label(self.paths, &stamp.chart, pushed, &self.seen.before.change_log()).await {
-                    Err(RepositoryError::TooLarge { .. }) => None,
-                    found => found?,
-                };
+            let found = match commit_of_label(self.paths, label, pushed).await {
+                Err(RepositoryError::TooLarge { .. }) => None,
+                found => found?,
+            };
+            // An old label is no evidence for a new commit. It can come from a working tree.
+            report.applied = found.filter(|commit| seen.has_new_chart_label() || confirmed == Some(commit));
         }
         Ok(report)
     }
 }
 
-/// The only change up to `pushed` that can have given the pods this `label`. Teams can reuse a
-/// version, and often keep it for several commits.
+/// The last change up to `pushed` that has this `label`, if all that have it have the same files.
+///
+/// Teams reuse a version, or keep it for several commits, and `helm rollback` can restore any of them.
 async fn commit_of_label(
     paths: &RevertPaths<'_>,
     label: &str,
     pushed: &CommitSha,
-    log: &[TrackedChange],
 ) -> Result<Option<CommitSha>, RepositoryError> {
-    let mut found = None;
-    let mut tip = pushed.clone();
-    let mut after = charts_at(paths, &tip).await?;
+    let changed = ChangedPaths { repository: paths.repository, paths: &paths.paths };
+    let mut found: Option<Snapshot> = None;
+    let mut after = changed.files(pushed).await?;
     for _ in 0..MAX_COMMITS {
-        let Some(LastChange { commit, parent: Some(parent) }) = paths.last_change(&tip, None).await? else { break };
-        let before = charts_at(paths, &parent).await?;
-        if let Some(labelled) = after.iter().find(|chart| chart.has_label(label)) {
-            let earlier = Vec::from_iter(before.iter().filter(|chart| chart.name == labelled.name));
-            if earlier.is_empty() || !earlier.iter().all(|chart| chart.is_other_version_of(labelled)) {
-                return Ok(None);
-            }
-            found = Some(commit);
-        } else if log.iter().any(|change| change.commit == commit && change.state == ChangeState::Deployed) {
-            // The Deployment has had another label since all earlier commits.
-            break;
-        } else if found.is_some() && before.iter().any(|chart| chart.has_label(label)) {
+        let change = paths.last_change(&after.commit, None).await?;
+        let Some(LastChange { commit, parent }) = change else { break };
+        let labelled = charts_in(paths, &after).await?.into_iter().find(|chart| chart.has_label(label));
+        if labelled.is_some() && found.as_ref().is_some_and(|found| found.files != after.files) {
             return Ok(None);
         }
-        tip = parent;
+        let Some(parent) = parent else { break };
+        let before = changed.files(&parent).await?;
+        if let Some(labelled) = labelled.filter(|_| found.is_none()) {
+            let mut earlier = charts_in(paths, &before).await?;
+            earlier.retain(|chart| chart.name == labelled.name);
+            if earlier.is_empty() || !earlier.iter().all(|chart| chart.is_other_version_of(&labelled)) {
+                return Ok(None);
+            }
+            found = Some(Snapshot { commit, ..after });
+        }
         after = before;
     }
-    Ok(found)
+    Ok(found.map(|found| found.commit))
 }
 
-async fn charts_at(paths: &RevertPaths<'_>, commit: &CommitSha) -> Result<Vec<ChartVersion>, RepositoryError> {
-    let files = ChangedPaths { repository: paths.repository, paths: &paths.paths }.files(commit).await?.files;
-    let of_charts = files.iter().filter(|(file, _)| file.as_str().rsplit('/').next() == Some(CHART_FILE));
+async fn charts_in(paths: &RevertPaths<'_>, snapshot: &Snapshot) -> Result<Vec<ChartVersion>, RepositoryError> {
+    let of_charts = snapshot.files.iter().filter(|(file, _)| file.as_str().rsplit('/').next() == Some(CHART_FILE));
     let blobs = Vec::from_iter(of_charts.map(|(_, blob)| blob.clone()));
     let mut charts = Vec::new();
     for text in paths.repository.read(&blobs, MAX_CHART_FILE_BYTES).await?.into_iter().flatten() {

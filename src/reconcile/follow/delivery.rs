@@ -3,7 +3,6 @@
 use super::history::{MAX_COMMITS, RevertPaths};
 use super::live::verdict_pods;
 use crate::api::deploy_tool::{DeployTool, ProblemState, ToolStatus};
-use crate::api::workload::ReleaseStamp;
 use crate::cluster::ClusterReader;
 use crate::follow::assess::FollowInput;
 use crate::follow::delivery::{correction, partial};
@@ -25,9 +24,6 @@ impl DeliveryReader<'_> {
     /// Fills in `seen.delivery`. Replaces a partial release with the recorded version.
     pub(super) async fn read(&self, seen: &mut FollowInput<'_>) -> Result<(), RepositoryError> {
         seen.delivery.log = self.log(seen).await?;
-        if let Some(deployment) = self.deployment {
-            seen.delivery.stamp = ReleaseStamp::of(&deployment.spec()["template"]);
-        }
         // A hook that waits for the verdict shows that the tool has applied the version.
         if let Some(partial) = self.deployment.and_then(|deployment| partial::of(seen, deployment))
             && !self.has_waiting_hook(seen).await

@@ -1,20 +1,18 @@
 //! What the passes over followed agents remember, to wait and to search less.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
 
 use jiff::{SignedDuration, Timestamp};
 use parking_lot::Mutex;
 
 use super::history::RevertPaths;
-use crate::api::duration::after;
 use crate::follow::assess::UnrecordedChange;
 use crate::git::RepositoryError;
 use crate::ids::{AgentKey, CommitSha, TreePath};
 use crate::reconcile::sources::{LoadedCommit, Source};
 
 /// How long a change must last. A tool applies a ConfigMap and its Deployment one after the other.
-const SETTLING_TIME: SignedDuration = SignedDuration::from_secs(3);
+pub(super) const SETTLING_TIME: SignedDuration = SignedDuration::from_secs(3);
 
 #[derive(Default)]
 pub(crate) struct FollowMemory {
@@ -32,19 +30,19 @@ struct PathSearch {
 }
 
 impl FollowMemory {
-    /// The time in which a `change` settles. `None`: that is over, or there is no change.
-    pub(super) fn settling(
+    /// When a `change` has begun to settle.
+    pub(super) fn first_seen(
         &self,
         agent: &AgentKey,
         change: Option<UnrecordedChange>,
         now: Timestamp,
-    ) -> Option<Range<Timestamp>> {
+    ) -> Option<Timestamp> {
         let mut changes = self.changes.lock();
         let before = changes.remove(agent);
         let change = change?;
         let since = before.filter(|(seen, _)| *seen == change).map_or(now, |(_, since)| since.min(now));
         changes.insert(agent.clone(), (change, since));
-        Some(since..after(since, SETTLING_TIME)).filter(|settling| now < settling.end)
+        Some(since)
     }
 
     /// The last commit that has changed the `paths` of an agent. Reads only the new commits.

@@ -33,8 +33,9 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::sources::{LoadedCommit, Source};
 use super::{Controller, NextTasks, PassError, Task, all_of};
+use crate::api::duration::after;
 use crate::api::version::Version;
-use crate::api::workload::{STATEFUL_SET, deployment_keys, followed_deployment, revert_paths};
+use crate::api::workload::{ReleaseStamp, STATEFUL_SET, deployment_keys, followed_deployment, revert_paths};
 use crate::blame::{GuiltyCommits, LiveChange};
 use crate::cluster::ClusterError;
 use crate::follow::assess::{DeployState, FollowInput, HistoryFinding, HistorySearch, JoinedAgent, SearchBase, assess};
@@ -51,6 +52,7 @@ use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::writes::adoption::is_earlier_stable;
 use delivery::DeliveryReader;
 use history::RevertPaths;
+use memory::SETTLING_TIME;
 use tests_in_git::TestsInGit;
 use tool::ToolReader;
 
@@ -169,6 +171,7 @@ impl Controller {
     ) -> Result<Option<Arc<Object>>, PassError> {
         let cluster = &*self.cluster;
         let namespaces = &source.options.rules.tool_namespaces;
+        seen.delivery.stamp = deployment.map(|live| ReleaseStamp::of(&live.spec()["template"])).unwrap_or_default();
         let mut release = None;
         if seen.needs_tool_report()
             && let Some(deployment) = deployment
@@ -190,19 +193,26 @@ impl Controller {
         loaded: &LoadedCommit,
     ) -> Result<Option<Timestamp>, PassError> {
         let agent = seen.manifest.agent_key();
-        let Some(settling) = self.agents.followed.settling(&agent, seen.unrecorded_change(), self.clock.now()) else {
+        let now = self.clock.now();
+        let Some(since) = self.agents.followed.first_seen(&agent, seen.unrecorded_change(), now) else {
             return Ok(None);
         };
-        if !seen.is_urgent(&all_of(&*self.cluster, &deployment_keys(seen.manifest).into()).await?) {
-            return Ok(Some(settling.end));
-        }
-        let is_fetched = source.remote.has_answered_since(settling.start)
+        let is_fetched = source.remote.has_answered_since(since)
             && source.loaded().is_some_and(|newest| newest.commit == loaded.commit);
-        if is_fetched || source.remote.fetch_failure().is_some() {
+        let is_fetching = !is_fetched && source.remote.fetch_failure().is_none();
+        // A label confirms a commit only while it is new, so a slow fetch must not miss it.
+        let end = after(if is_fetching && seen.has_new_chart_label() { now } else { since }, SETTLING_TIME);
+        if now >= end {
+            return Ok(None);
+        }
+        if !seen.is_urgent(&all_of(&*self.cluster, &deployment_keys(seen.manifest).into()).await?) {
+            return Ok(Some(end));
+        }
+        if !is_fetching {
             return Ok(None);
         }
         source.remote.wait_for_fetch(&agent);
-        Ok(Some(settling.end))
+        Ok(Some(end))
     }
 
     /// What the rest of the pass gets in each state, and which tasks come after it.
@@ -220,12 +230,12 @@ impl Controller {
         match deploy_state {
             DeployState::Settling { manifest, until } => {
                 next.later.push((again, until));
-                if !seen.is_new() {
-                    return Followed { manifest, refusal: None, update: DeployUpdate::Nothing, next };
+                if seen.is_new() || seen.has_new_chart_label() {
+                    // The tool may have fetched a commit before Serin.
+                    next.now.push(Task::Fetch(source.options.name.clone()));
                 }
-                // The tool may have fetched a commit before Serin.
-                next.now.push(Task::Fetch(source.options.name.clone()));
-                Followed { manifest, refusal: None, update: DeployUpdate::Settling, next }
+                let update = if seen.is_new() { DeployUpdate::Settling } else { DeployUpdate::Nothing };
+                Followed { manifest, refusal: None, update, next }
             }
             DeployState::Refused { why, record } => {
                 let update = DeployUpdate::Record { record: Box::new(record), is_retried: false };

@@ -59,7 +59,7 @@ impl ToolReader<'_> {
     ) -> Result<ToolReport, RepositoryError> {
         let mut of_tool = match release {
             Some(release) => self.of_release(ToolStatus(release), &self.parts_of(deployment).await).await?,
-            None => ToolReport { unconfirmed: unreadable(deployment), ..self.of_chart_label(deployment).await? },
+            None => ToolReport { unconfirmed: unreadable(deployment), ..self.of_chart_label().await? },
         };
         let has_given_up = |activity: &ToolActivity| {
             activity.missing.is_some() && activity.phase == ToolPhase::Idle && !activity.has_newer_release

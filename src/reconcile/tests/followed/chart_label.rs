@@ -85,6 +85,10 @@ fn push_chart(test: &mut AgentTest, version: &str, old: &str, new: &str) -> Comm
 /// `helm upgrade`, which reports no commit.
 fn upgrade(test: &mut AgentTest, label: &str) {
     test.deploy();
+    set_label(test, label);
+}
+
+fn set_label(test: &mut AgentTest, label: &str) {
     test.patch(Kind::DEPLOYMENT, &json!({"spec": {"template": {"metadata": {"labels": {"helm.sh/chart": label}}}}}));
 }
 
@@ -149,6 +153,39 @@ fn a_label_that_is_older_than_the_commit_shows_nothing() {
             assert!(result.starts_with("Pending"), "{commits:?}: {result}");
         }
     }
+}
+
+#[test]
+fn a_label_that_a_rollback_has_restored_confirms_no_other_files() {
+    for is_pushed_first in [false, true] {
+        let mut test = with_chart();
+        let bump = push_chart(&mut test, "1.0.1", "shop", "shop");
+        upgrade(&mut test, "bot-1.0.1");
+        test.assert_result(&bump, "Live(");
+        let mut commit = is_pushed_first.then(|| push_chart(&mut test, "1.0.0", "brief", "rude"));
+        set_label(&mut test, "bot-1.0.0");
+        let commit = commit.get_or_insert_with(|| push_chart(&mut test, "1.0.0", "brief", "rude"));
+        test.assert_result(commit, "Pending");
+    }
+}
+
+#[test]
+fn a_label_confirms_a_commit_that_serin_has_not_fetched_yet() {
+    let mut test = with_chart();
+    for version in ["1.0.1", "1.0.2"] {
+        let chart = format!("name: bot\nversion: {version}\n");
+        test.commit([(TreePath::new(CHART), Some(chart.into_bytes()))].into());
+        set_label(&mut test, &format!("bot-{version}"));
+        test.assert_result(&test.repository.tip(&test.branch).unwrap(), "Live(");
+    }
+}
+
+#[test]
+fn a_label_from_a_working_tree_confirms_no_later_commit() {
+    let mut test = with_chart();
+    set_label(&mut test, "bot-1.0.1");
+    let commit = push_chart(&mut test, "1.0.1", "brief", "rude");
+    test.assert_result(&commit, "Pending");
 }
 
 #[test]
