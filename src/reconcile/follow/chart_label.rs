@@ -57,7 +57,7 @@ impl ToolReader<'_> {
 
 /// The last change up to `pushed` that has this `label`, if all that have it have the same files.
 ///
-/// Teams reuse a version, or keep it for several commits, and `helm rollback` can restore any of them.
+/// Several commits can have one version, and `helm rollback` can restore any of them.
 async fn commit_of_label(
     paths: &RevertPaths<'_>,
     label: &str,
