@@ -193,12 +193,13 @@ impl FollowInput<'_> {
         self.digest() != self.before.digest()
     }
 
-    /// The pods' `helm.sh/chart`, unless the tool has named a commit, and so will do that again.
+    /// The pod label `helm.sh/chart`. `None` also if the tool reports commits, which are better
+    /// evidence.
     pub(crate) fn chart_label(&self) -> Option<&str> {
         Some(self.delivery.stamp.chart.as_str()).filter(|label| !label.is_empty() && self.before.revision().is_none())
     }
 
-    /// Whether that label has changed without the version, and the record still has the old one.
+    /// Whether the chart label differs from the recorded one while the version is unchanged.
     pub(crate) fn has_new_chart_label(&self) -> bool {
         let (Ok(joined), Some(label)) = (&self.joined, self.chart_label()) else { return false };
         let own = ReleaseStamp::of(&joined.version.pod_template());

@@ -40,7 +40,7 @@ pub(crate) struct ToolReport {
     /// The ConfigMaps that do not wait for a failed release: another tool applies them, and no
     /// undeployed commit edits them together with the release.
     pub(crate) independent: BTreeSet<ObjectKey>,
-    /// Whether only the label of a chart can confirm a commit. It says nothing about later ones.
+    /// Whether the chart label is the only evidence. A later commit may be deployed too.
     pub(crate) is_chart_label: bool,
 }
 

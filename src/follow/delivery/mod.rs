@@ -30,7 +30,7 @@ pub(crate) struct DeliveryInput {
     pub(crate) is_corrected: bool,
     /// See [`DeliveryRecord::overrides`]. Only a search of the history sets this.
     pub(crate) overrides: Option<String>,
-    /// The stamp of the Deployment. Its version keeps the one with which it has appeared.
+    /// The current stamp of the Deployment. The recorded version keeps its original stamp.
     pub(crate) stamp: ReleaseStamp,
 }
 

@@ -28,7 +28,7 @@ impl ChartVersion {
         format!("{}-{}", self.name, self.version).replace('+', "_") == label
     }
 
-    /// Whether it is certain to render another label than `other`. A range could render any.
+    /// Whether it is an exact version that differs from `other`. A range could resolve to `other`.
     fn is_other_version_of(&self, other: &Self) -> bool {
         self.version != other.version && semver::Version::parse(self.version.trim_start_matches('v')).is_ok()
     }
@@ -40,22 +40,24 @@ impl ToolReader<'_> {
         let seen = self.seen;
         let Some(label) = seen.chart_label() else { return Ok(ToolReport::default()) };
         let mut report = ToolReport { is_chart_label: true, ..ToolReport::default() };
+        let is_new_label = seen.has_new_chart_label();
         let confirmed = seen.before.changes.applied.as_ref().filter(|_| !seen.is_new());
         if let Some(pushed) = &seen.pushed
-            && (seen.has_new_chart_label() || confirmed.is_some())
+            && (is_new_label || confirmed.is_some())
         {
             let found = match commit_of_label(self.paths, label, pushed).await {
                 Err(RepositoryError::TooLarge { .. }) => None,
                 found => found?,
             };
             // An old label is no evidence for a new commit. It can come from a working tree.
-            report.applied = found.filter(|commit| seen.has_new_chart_label() || confirmed == Some(commit));
+            report.applied = found.filter(|commit| is_new_label || confirmed == Some(commit));
         }
         Ok(report)
     }
 }
 
-/// The last change up to `pushed` that has this `label`, if all that have it have the same files.
+/// The newest commit up to `pushed` whose chart renders this `label`. `None` also if another recent
+/// commit renders the same label from different files.
 ///
 /// Several commits can have one version, and `helm rollback` can restore any of them.
 async fn commit_of_label(

@@ -30,7 +30,7 @@ struct PathSearch {
 }
 
 impl FollowMemory {
-    /// When a `change` has begun to settle.
+    /// When a pass first saw this `change`. Forgets the agent's previous change.
     pub(super) fn first_seen(
         &self,
         agent: &AgentKey,
