@@ -25,9 +25,8 @@ use crate::rollout::input::measurement::AnalysisRun;
 use crate::rollout::rules::measuring::{
     FoundTemplate, MIN_INTERVAL, Measuring, NextMeasurement, RETRY, Reading, find_template, new_record,
 };
+use crate::rollout::rules::outcome::{CandidateFailure, PhaseOutcome, Transition};
 use crate::rollout::rules::step_selection::StepSelection;
-use crate::rollout::rules::steps::CandidateFailure;
-use crate::rollout::rules::transition::{PhaseOutcome, Transition};
 use crate::rollout::rules::waiting::{Wait, WaitReason};
 use crate::rollout::rules::{explaining, judging};
 use crate::rollout::state::active::{ActiveRollout, Phase};

@@ -3,7 +3,7 @@
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::git::GitReach;
 use crate::rollout::input::serving::Serving;
-use crate::rollout::rules::transition::{PhaseOutcome, Transition, at_step};
+use crate::rollout::rules::outcome::{PhaseOutcome, Transition, at_step};
 use crate::rollout::rules::waiting::{Wait, WaitReason};
 use crate::rollout::state::active::{ActiveRollout, PhaseName};
 use crate::rollout::state::recorded::RolloutState;

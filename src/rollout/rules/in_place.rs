@@ -14,9 +14,10 @@ use crate::api::{Pause, Step};
 use crate::decision::RollbackReason;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployed::{DeployUpdate, VersionOrigin};
+use crate::rollout::rules::outcome::{PhaseOutcome, StepOutcome, Transition, routing_of_candidate};
 use crate::rollout::rules::release_check::readiness::{self, POD_POLL, Readiness};
-use crate::rollout::rules::steps::{StepOutcome, analysis, pause};
-use crate::rollout::rules::transition::{self, PhaseOutcome, Transition, WATCH_RETRY};
+use crate::rollout::rules::steps::{analysis, pause};
+use crate::rollout::rules::transition::{self, WATCH_RETRY};
 use crate::rollout::rules::veto::veto;
 use crate::rollout::rules::waiting::{Wait, WaitReason};
 use crate::rollout::rules::{holds, on_edit, rejection, release_check, start, untold};
@@ -141,7 +142,7 @@ fn may_have_changed(agent: &AgentContext<'_>, rejected: &RejectedCandidate, next
 }
 
 fn outcome_of(agent: &AgentContext<'_>, rollout: &mut ActiveRollout, next: &mut Transition) -> PhaseOutcome {
-    if let Err(outcome) = transition::routing_of_candidate(agent, rollout) {
+    if let Err(outcome) = routing_of_candidate(agent, rollout) {
         return outcome;
     }
     let Phase::Stepping(mut progress) = rollout.phase.clone() else { return PhaseOutcome::ProveEdit };

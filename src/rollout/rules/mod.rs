@@ -28,7 +28,7 @@
 //! | Why does no user reach a candidate during its tests? | `isolation` |
 //! | Which versions count as proven after the state was lost? | `remembered` |
 //! | How is an outcome told at least once? | `untold` |
-//! | What does an agent wait for? | `waiting` |
+//! | What does a rule return, and what does an agent wait for? | `outcome`, `waiting` |
 
 mod after;
 mod background;
@@ -48,6 +48,7 @@ pub(crate) mod judging;
 pub(crate) mod known_template;
 mod measuring;
 pub(crate) mod on_edit;
+pub(crate) mod outcome;
 pub(crate) mod pack_content;
 pub(crate) mod pins;
 pub(crate) mod pods;

@@ -29,7 +29,7 @@ use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployed::{DeployUpdate, VersionOrigin};
 use crate::rollout::input::git::{AgentOrigin, GitView};
 use crate::rollout::input::version::AgentVersion;
-use crate::rollout::rules::transition::Transition;
+use crate::rollout::rules::outcome::Transition;
 use crate::rollout::rules::{after, on_edit, waivers};
 use crate::rollout::state::RolloutResult;
 use crate::rollout::state::active::{ActiveRollout, Phase};

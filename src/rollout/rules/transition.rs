@@ -15,93 +15,31 @@ use crate::object::ObjectKey;
 use crate::rollout::facts::Fact;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployed::{DeployUpdate, VersionOrigin};
-use crate::rollout::input::measurement::{MeasurementRequest, UpcomingMeasurement};
 use crate::rollout::input::serving::Substitute;
 use crate::rollout::routing::istio::replaced_load_balancer;
 use crate::rollout::rules::holds::held_by;
+use crate::rollout::rules::outcome::{
+    CandidateFailure, PhaseOutcome, StepOutcome, Transition, at_step, routing_of_candidate,
+};
 use crate::rollout::rules::pods::{broken, registration, room, surge};
 use crate::rollout::rules::step_selection::{StepSelection, is_skipped, next_step};
-use crate::rollout::rules::steps::{self, CandidateFailure, StepOutcome};
 use crate::rollout::rules::veto::{is_emergency, veto, withdrawal};
 use crate::rollout::rules::waiting::{Wait, WaitReason};
 use crate::rollout::rules::{
     background, before_rollback, floating_tags, on_edit, rejection, release_check, replicas, restarts, rollback,
-    routes, settled, stable_tests, start, trigger, unmeasured, untold,
+    routes, settled, stable_tests, start, steps, trigger, unmeasured, untold,
 };
 use crate::rollout::state::active::{ActiveRollout, Phase, StepProgress};
 use crate::rollout::state::candidates::Promotion;
 use crate::rollout::state::pods::PodRecord;
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::replaced::KeptVersion;
-use crate::rollout::state::routing::Routing;
 use crate::rollout::state::{PodProgress, RolloutResult};
 use crate::workload::AgentSide;
 
 /// The interval of evaluations while the Deployment watch is failing. Its recovery changes no
 /// object, so nothing else triggers an evaluation.
 pub(crate) const WATCH_RETRY: SignedDuration = SignedDuration::from_secs(3);
-
-/// The next state, and what the caller has to know about it.
-pub(crate) struct Transition {
-    /// The state to record.
-    pub(crate) state: RolloutState,
-    /// What the agent waits for. `None` if it only waits for time, or for nothing.
-    pub(crate) waiting: Option<WaitReason>,
-    /// When to evaluate again, if no object changes before.
-    pub(crate) wake_at: Option<Timestamp>,
-    /// Whether the promotion of the candidate has to be committed now.
-    pub(crate) is_promotion_due: bool,
-    /// Measurements to take.
-    pub(crate) measurements: Vec<MeasurementRequest>,
-    /// Measurements to take later.
-    pub(crate) upcoming: Vec<UpcomingMeasurement>,
-    /// What happened, once `state` is recorded.
-    pub(crate) facts: Vec<Fact>,
-}
-
-impl Transition {
-    pub(crate) fn to(state: RolloutState, waiting: Option<WaitReason>) -> Self {
-        Self {
-            state,
-            waiting,
-            wake_at: None,
-            is_promotion_due: false,
-            measurements: Vec::new(),
-            upcoming: Vec::new(),
-            facts: Vec::new(),
-        }
-    }
-
-    /// Evaluates again at this time at the latest.
-    pub(super) fn wake_by(&mut self, at: Timestamp) {
-        self.wake_at = Some(self.wake_at.map_or(at, |known| known.min(at)));
-    }
-}
-
-/// What follows from the rules of a phase.
-pub(crate) enum PhaseOutcome {
-    /// The rollout stays in its phase.
-    Stay(Wait),
-    /// The step with this index starts. After the last step, the rollout awaits its promotion.
-    StartStep(usize),
-    /// A new rollout of the same candidate starts at the first step.
-    Restart,
-    /// All steps are done. Serin commits the promotion.
-    CommitPromotion,
-    /// All steps are done. The candidate is an edit in git, so no commit is needed: its versions
-    /// count as proven.
-    ProveEdit,
-    /// The spec has the candidate's version: the promotion starts.
-    Promote,
-    /// The rollback starts, because the candidate or the routing is another one now.
-    RollBack(RollbackReason),
-    /// The rollback starts, because the candidate failed.
-    Fail(CandidateFailure),
-    /// The rollback starts, because a person has asked for it. The text says where.
-    Vetoed(RollbackReason, String),
-    /// The promotion or the rollback is complete.
-    Finish,
-}
 
 /// Decides the next state.
 pub(crate) fn next(agent: &AgentContext<'_>) -> Transition {
@@ -220,11 +158,7 @@ fn decide(agent: &AgentContext<'_>) -> Transition {
         (Phase::Promoting, None) => promoting(agent, &rollout),
         (Phase::RollingBack { .. }, None) => rolling_back(agent, &rollout, &next.state),
     };
-    let (outcome, watch) = background::watch(agent, &rollout, outcome, &mut next);
-    let outcome = held_by(agent, &next.state, &rollout, &outcome).map_or(outcome, PhaseOutcome::Stay);
-    let outcome = before_rollback::review(agent, &rollout, outcome, &mut next.state);
-    let outcome =
-        veto(agent, &rollout).or_else(|| withdrawal(agent, &next.state, &rollout, &outcome)).unwrap_or(outcome);
+    let (outcome, watch) = with_overrides(agent, &rollout, outcome, &mut next);
     // After any change, the next evaluation follows at once.
     next.wake_at = Some(agent.now);
     let mut lack = watch.lack;
@@ -275,6 +209,31 @@ fn decide(agent: &AgentContext<'_>) -> Transition {
     next.state.pods.timers.unmeasured = unmeasured;
     next.wake_at = next.wake_at.into_iter().chain(watch.until).chain(until).min();
     next
+}
+
+/// Applies the rules that can replace the `outcome` of any phase. Each overrules those before it.
+/// Also returns what the background analysis waits for.
+fn with_overrides(
+    agent: &AgentContext<'_>,
+    rollout: &ActiveRollout,
+    outcome: PhaseOutcome,
+    next: &mut Transition,
+) -> (PhaseOutcome, Wait) {
+    // 1. The background analysis is a measurement like that of a step, so the rules below must see
+    //    its failure.
+    let (outcome, watch) = background::watch(agent, rollout, outcome, next);
+
+    // 2. A freeze, git or the tool can hold any progress, but never a failure.
+    let outcome = held_by(agent, &next.state, rollout, &outcome).map_or(outcome, PhaseOutcome::Stay);
+
+    // 3. A failure from any source waits until stable is known to work.
+    let outcome = before_rollback::review(agent, rollout, outcome, &mut next.state);
+
+    // 4. A revert in git ends a wait. It follows rule 3, because a held failure must keep its pods.
+    let outcome = withdrawal(agent, &next.state, rollout, &outcome).unwrap_or(outcome);
+
+    // 5. A person can stop a rollout during any hold, even if stable is broken.
+    (veto(agent, rollout).unwrap_or(outcome), watch)
 }
 
 /// Completes the current step, and starts the one with this `index`.
@@ -440,25 +399,6 @@ fn rolling_back(agent: &AgentContext<'_>, rollout: &ActiveRollout, state: &Rollo
     PhaseOutcome::Stay(rollback::wait(agent, rollout, &state.pods).unwrap_or_default())
 }
 
-/// The routing mode of the spec, if the spec still has the candidate. Otherwise the error says what
-/// follows.
-pub(super) fn routing_of_candidate(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Result<Routing, PhaseOutcome> {
-    let (stable, rolled_out) = (&agent.stable.digest, &rollout.candidate.digest);
-    match agent.candidate.as_ref().map(|candidate| &candidate.digest) {
-        // Usually, the commit of the promotion was synced.
-        _ if stable == rolled_out => Err(PhaseOutcome::Promote),
-        Some(candidate) if candidate == rolled_out => {
-            agent.routing.clone().map_err(|why| PhaseOutcome::Stay(WaitReason::Unsupported(why).into()))
-        }
-        Some(candidate) if candidate != stable => Err(PhaseOutcome::RollBack(RollbackReason::Superseded)),
-        Some(_) | None => {
-            let mut vetoes = agent.world.blockers.vetoes.iter().filter(|veto| veto.rollout == rollout.id);
-            let is_aborted = vetoes.any(|veto| veto.reason == RollbackReason::Aborted);
-            Err(PhaseOutcome::RollBack(if is_aborted { RollbackReason::Aborted } else { RollbackReason::Withdrawn }))
-        }
-    }
-}
-
 /// Takes over changes that do not restart the rollout: later steps, and the version of stable.
 fn update_from_spec(agent: &AgentContext<'_>, rollout: &mut ActiveRollout) {
     if agent.is_synced() {
@@ -486,16 +426,6 @@ fn spec_changed(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> WaitReason
 fn wait_for_deployments(agent: &AgentContext<'_>) -> PhaseOutcome {
     let until = after(agent.now, WATCH_RETRY);
     PhaseOutcome::Stay(Wait { until: Some(until), ..WaitReason::DeploymentWatch.into() })
-}
-
-/// The phase in which the step with this index starts.
-pub(crate) fn at_step(agent: &AgentContext<'_>, index: usize) -> Phase {
-    let pods = PodProgress::initial(agent.steps(), index);
-    if index < agent.steps().len() {
-        Phase::Stepping(StepProgress::start(index, agent.now, pods))
-    } else {
-        Phase::AwaitingPromotion { since: agent.now, commit: agent.world.origin.synced().cloned(), pods }
-    }
 }
 
 fn completed_step(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Option<Fact> {

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use jiff::{SignedDuration, Timestamp};
+use jiff::SignedDuration;
 
 use crate::api::candidate::pack_refs;
 use crate::api::duration::after;
@@ -17,43 +17,14 @@ use crate::object::Kind;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::git::AgentOrigin;
 use crate::rollout::input::version::usable_pack;
+use crate::rollout::rules::outcome::Transition;
 use crate::rollout::rules::pack_content;
 use crate::rollout::rules::start::CRD_RETRY;
-use crate::rollout::rules::transition::Transition;
-use crate::rollout::rules::waiting::WaitReason;
+use crate::rollout::rules::waiting::{TriggerWait, WaitReason};
 use crate::rollout::state::recorded::RolloutState;
 
 /// How long until a trigger checks again whether the sources of the PromptPacks are loaded.
 const UNLOADED_RETRY: SignedDuration = SignedDuration::from_secs(30);
-
-/// What a trigger waits for.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum TriggerWait {
-    /// The change of the manifest that makes the new version the candidate.
-    Candidate { version: PromptPackRef, channel: PackTrack },
-    /// The end of `rollback.cooldown`.
-    Cooldown { version: PromptPackRef, until: Timestamp },
-    /// A newer version than this one, which the manifest had before.
-    UsedBefore(PromptPackRef),
-    /// A version on the channel that can be used.
-    NoVersion(String),
-}
-
-impl fmt::Display for TriggerWait {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Candidate { version, .. } => write!(f, "setting the candidate to {version}"),
-            Self::Cooldown { version, until } => {
-                let until = until.strftime("%Y-%m-%dT%H:%M:%SZ");
-                write!(f, "{version} becomes the candidate after the cooldown, at {until}")
-            }
-            Self::UsedBefore(version) => {
-                write!(f, "{version} does not start again by itself; to retry, add it as the candidate")
-            }
-            Self::NoVersion(why) => write!(f, "no new version for the trigger: {why}"),
-        }
-    }
-}
 
 /// Adds the versions of the manifest to those that the trigger does not set again.
 pub(crate) fn update_used_versions(agent: &AgentContext<'_>, state: &mut RolloutState) {

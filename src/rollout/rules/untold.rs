@@ -6,7 +6,7 @@
 use crate::rollout::facts::Fact;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::world::Audience;
-use crate::rollout::rules::transition::Transition;
+use crate::rollout::rules::outcome::Transition;
 use crate::rollout::state::RolloutResult;
 use crate::rollout::state::untold::UntoldOutcome;
 

@@ -5,7 +5,7 @@ use crate::api::switches::emergency_abort;
 use crate::decision::RollbackReason;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::serving::Serving;
-use crate::rollout::rules::transition::PhaseOutcome;
+use crate::rollout::rules::outcome::PhaseOutcome;
 use crate::rollout::state::active::{ActiveRollout, Phase};
 use crate::rollout::state::recorded::RolloutState;
 

@@ -10,12 +10,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::api::conditions::Reason;
 use crate::api::duration::render_duration;
-use crate::api::names;
+use crate::api::{PackTrack, PromptPackRef, names};
 use crate::decision::RollbackReason;
 use crate::ids::{AgentKey, CommitSha, RolloutId};
 use crate::rollout::input::freeze::ActiveFreeze;
 use crate::rollout::input::measurement::{MeasurementRequest, UpcomingMeasurement};
-use crate::rollout::rules::trigger::TriggerWait;
 use crate::rollout::state::pods::Unmeasured;
 use crate::text::{counted, shorten};
 use crate::workload::AgentSide;
@@ -166,6 +165,35 @@ pub(crate) enum WaitReason {
 
     /// There is no candidate, and the trigger waits for something.
     Trigger(TriggerWait),
+}
+
+/// What a trigger waits for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum TriggerWait {
+    /// The change of the manifest that makes the new version the candidate.
+    Candidate { version: PromptPackRef, channel: PackTrack },
+    /// The end of `rollback.cooldown`.
+    Cooldown { version: PromptPackRef, until: Timestamp },
+    /// A newer version than this one, which the manifest had before.
+    UsedBefore(PromptPackRef),
+    /// A version on the channel that can be used.
+    NoVersion(String),
+}
+
+impl fmt::Display for TriggerWait {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Candidate { version, .. } => write!(f, "setting the candidate to {version}"),
+            Self::Cooldown { version, until } => {
+                let until = until.strftime("%Y-%m-%dT%H:%M:%SZ");
+                write!(f, "{version} becomes the candidate after the cooldown, at {until}")
+            }
+            Self::UsedBefore(version) => {
+                write!(f, "{version} does not start again by itself; to retry, add it as the candidate")
+            }
+            Self::NoVersion(why) => write!(f, "no new version for the trigger: {why}"),
+        }
+    }
 }
 
 /// Why a fault of the candidate's pods is not held against it.

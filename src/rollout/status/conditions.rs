@@ -15,8 +15,8 @@ use crate::rollout::input::git::{AgentOrigin, EditStage, GitView, ManifestStatus
 use crate::rollout::input::serving::Substitute;
 use crate::rollout::input::version::{AgentVersion, UnresolvedReference};
 use crate::rollout::input::world::World;
+use crate::rollout::rules::outcome::Transition;
 use crate::rollout::rules::pods::{missing, room};
-use crate::rollout::rules::transition::Transition;
 use crate::rollout::rules::waiting::WaitReason;
 use crate::rollout::rules::{holds, on_edit, pack_content};
 use crate::rollout::state::active::Phase;

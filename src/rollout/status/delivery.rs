@@ -9,7 +9,7 @@ use crate::api::deploy_tool::ProblemState;
 use crate::api::duration::after;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::rules::holds::wait_for_correction;
-use crate::rollout::rules::transition::Transition;
+use crate::rollout::rules::outcome::Transition;
 use crate::rollout::state::candidates::RejectedCandidate;
 use crate::rollout::state::delivery::{ChangeState, ToolProblem, TrackedChange};
 use crate::rollout::state::followed::DeployRecord;

@@ -32,7 +32,7 @@ use crate::rollout::input::deployment::Deployment;
 use crate::rollout::input::git::{AgentOrigin, GitView};
 use crate::rollout::input::world::World;
 use crate::rollout::plan::Plan;
-use crate::rollout::rules::transition::Transition;
+use crate::rollout::rules::outcome::Transition;
 use crate::rollout::state::active::{ActiveRollout, Phase, StepProgress};
 use crate::rollout::status::details::StatusDetails;
 use crate::rollout::status::report::RolloutReport;

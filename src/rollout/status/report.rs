@@ -14,8 +14,8 @@ use crate::rollout::input::git::{AgentOrigin, DecisionProgress, FailureSource, G
 use crate::rollout::input::routes::{LiveRoutes, reaching_users};
 use crate::rollout::rules::gaps;
 use crate::rollout::rules::on_edit;
+use crate::rollout::rules::outcome::Transition;
 use crate::rollout::rules::pods::room;
-use crate::rollout::rules::transition::Transition;
 use crate::rollout::rules::waiting::{Awaited, WaitCause, WaitReason};
 use crate::rollout::state::active::{ActiveRollout, Phase, PhaseName, StepPosition};
 use crate::rollout::state::recorded::{REPLACED, RolloutState};

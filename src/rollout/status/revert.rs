@@ -10,7 +10,7 @@ use crate::rollout::input::deployed::VersionOrigin;
 use crate::rollout::input::git::{AgentOrigin, DecisionProgress, FailureSource, GitView};
 use crate::rollout::rules::decision::rollback;
 use crate::rollout::rules::on_edit;
-use crate::rollout::rules::transition::Transition;
+use crate::rollout::rules::outcome::Transition;
 use crate::rollout::rules::waiting::WaitReason;
 use crate::rollout::state::active::{ActiveRollout, Phase};
 use crate::rollout::state::candidates::RejectedCandidate;

@@ -12,7 +12,7 @@ use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::git::AgentOrigin;
 use crate::rollout::input::world::World;
 use crate::rollout::plan::{Plan, PlannedWrite, Stage, Write};
-use crate::rollout::rules::transition::Transition;
+use crate::rollout::rules::outcome::Transition;
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::writes::autoscaler;
 use crate::rollout::writes::workloads::apply;

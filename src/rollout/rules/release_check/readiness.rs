@@ -9,7 +9,7 @@ use crate::api::workload::images_of;
 use crate::decision::RollbackReason;
 use crate::rollout::input::app::{AppWorkload, UpdateProgress};
 use crate::rollout::input::context::AgentContext;
-use crate::rollout::rules::steps::{CandidateFailure, StepOutcome};
+use crate::rollout::rules::outcome::{CandidateFailure, StepOutcome};
 use crate::rollout::rules::waiting::{Wait, WaitReason};
 use crate::rollout::state::failure::{Explanation, FailureEvidence};
 use crate::rollout::state::release_check::ReleaseCheck;

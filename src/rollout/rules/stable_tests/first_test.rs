@@ -14,7 +14,7 @@ use crate::rollout::input::measurement::{ConversationPurpose, Measurement};
 use crate::rollout::rules::conversations::{StableQuestion, is_test};
 use crate::rollout::rules::isolation::has_conversations;
 use crate::rollout::rules::measuring::{FoundTemplate, find_template};
-use crate::rollout::rules::transition::Transition;
+use crate::rollout::rules::outcome::Transition;
 use crate::rollout::state::cases::TestedCases;
 use crate::rollout::state::first_test::{FirstTest, FirstTestResult};
 use crate::rollout::state::recorded::RolloutState;

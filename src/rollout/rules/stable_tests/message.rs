@@ -9,7 +9,7 @@ use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::measurement::{ConversationPurpose, StableReply};
 use crate::rollout::rules::conversations::{StableQuestion, is_test};
 use crate::rollout::rules::measuring::find_template;
-use crate::rollout::rules::transition::Transition;
+use crate::rollout::rules::outcome::Transition;
 use crate::rollout::state::active::ActiveRollout;
 use crate::rollout::state::first_test::FirstTestResult;
 use crate::rollout::state::recorded::RolloutState;

@@ -16,7 +16,7 @@ use crate::api::duration::elapsed;
 use crate::api::{Pause, Step};
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::pod::{Pod, PodState};
-use crate::rollout::rules::transition::Transition;
+use crate::rollout::rules::outcome::Transition;
 use crate::rollout::rules::waiting::WaitReason;
 use crate::rollout::state::active::{ActiveRollout, Phase};
 use crate::rollout::state::first_test::FirstTest;

@@ -23,7 +23,8 @@ use crate::rollout::input::measurement::AnalysisRun;
 use crate::rollout::rules::measuring::{
     FoundTemplate, MIN_INTERVAL, Measuring, NextMeasurement, RETRY, Reading, find_template, new_record,
 };
-use crate::rollout::rules::steps::{CandidateFailure, StepOutcome, pause};
+use crate::rollout::rules::outcome::{CandidateFailure, StepOutcome};
+use crate::rollout::rules::steps::pause;
 use crate::rollout::rules::waiting::{Wait, WaitReason};
 use crate::rollout::rules::{explaining, judging};
 use crate::rollout::state::active::{ActiveRollout, AnalysisProgress, StepProgress};

@@ -18,41 +18,18 @@ pub(crate) mod pods;
 mod set_weight;
 
 use crate::api::{Pause, Step};
-use crate::decision::RollbackReason;
 use crate::rollout::facts::Fact;
 use crate::rollout::input::context::AgentContext;
+use crate::rollout::rules::outcome::StepOutcome;
 use crate::rollout::rules::pods::registration;
 use crate::rollout::rules::release_check::readiness;
 use crate::rollout::rules::step_selection::StepSelection;
-use crate::rollout::rules::waiting::{Wait, WaitReason};
+use crate::rollout::rules::waiting::WaitReason;
 use crate::rollout::rules::{isolation, replicas};
 use crate::rollout::state::active::{ActiveRollout, PodProgress, StepProgress};
-use crate::rollout::state::failure::FailureEvidence;
 use crate::rollout::state::pods::PodRecord;
 use crate::rollout::state::routing::Replicas;
 use crate::workload::AgentSide;
-
-/// The result of a step.
-pub(crate) enum StepOutcome {
-    /// The step is done.
-    Done,
-    /// The step is not done yet.
-    Waiting(Wait),
-    /// The candidate failed. If `rollback.mode` is `automatic`, the rollback starts. Otherwise the
-    /// rollout stays at this step.
-    Failed(CandidateFailure),
-}
-
-/// How the candidate failed.
-pub(crate) struct CandidateFailure {
-    /// The reason of the rollback.
-    pub(crate) reason: RollbackReason,
-    /// What was expected, and what was observed: a sentence for the commit message.
-    pub(crate) detail: String,
-    pub(crate) evidence: FailureEvidence,
-    /// What the status says if there is no rollback.
-    pub(crate) waiting: WaitReason,
-}
 
 /// Runs the current step and updates its progress. Every kind of step needs available pods of the
 /// candidate.

@@ -7,7 +7,7 @@ use crate::api::duration::{after, elapsed};
 use crate::api::{Pause, names};
 use crate::ids::RolloutId;
 use crate::rollout::input::context::AgentContext;
-use crate::rollout::rules::steps::StepOutcome;
+use crate::rollout::rules::outcome::StepOutcome;
 use crate::rollout::rules::waiting::{Wait, WaitReason};
 use crate::rollout::state::active::{ActiveRollout, StepProgress};
 use crate::rollout::state::pods::PodRecord;

@@ -7,7 +7,7 @@ use jiff::{SignedDuration, Timestamp};
 use crate::api::duration::after;
 use crate::ids::Weight;
 use crate::rollout::input::context::AgentContext;
-use crate::rollout::rules::steps::StepOutcome;
+use crate::rollout::rules::outcome::StepOutcome;
 use crate::rollout::rules::waiting::{Wait, WaitReason};
 use crate::rollout::state::active::ActiveRollout;
 use crate::rollout::state::routing::Replicas;
