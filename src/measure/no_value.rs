@@ -2,29 +2,39 @@
 
 use std::time::Duration;
 
+use crate::rollout::state::measurement_error::MeasurementError;
+
 /// A measurement without a value.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{why}")]
 pub(crate) struct NoValue {
     /// The reason, for people.
     pub(super) why: String,
-    /// Whether the server has answered that it has no data, as it does without requests.
-    pub(super) lacks_data: bool,
+    pub(super) error: MeasurementError,
     pub(super) retry_after: Option<Duration>,
 }
 
 impl NoValue {
+    pub(super) fn new(error: MeasurementError, why: impl Into<String>) -> Self {
+        Self { why: why.into(), error, retry_after: None }
+    }
+
     pub(super) fn without_data(why: impl Into<String>) -> Self {
-        Self { why: why.into(), lacks_data: true, retry_after: None }
+        Self::new(MeasurementError::NoData, why)
     }
 
     pub(super) fn reworded(self, reword: impl FnOnce(String) -> String) -> Self {
         Self { why: reword(self.why), ..self }
     }
+
+    pub(super) fn in_case(self, name: &str) -> Self {
+        self.reworded(|why| format!("case {name:?}: {why}"))
+    }
 }
 
 impl From<String> for NoValue {
     fn from(why: String) -> Self {
-        Self { why, lacks_data: false, retry_after: None }
+        Self::new(MeasurementError::Unavailable, why)
     }
 }
 

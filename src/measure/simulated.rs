@@ -86,7 +86,7 @@ impl SimulatedMetrics {
         &self,
         request: &MeasurementRequest,
         access: &dyn MeasurementAccess,
-    ) -> Result<Observation, String> {
+    ) -> Result<Observation, NoValue> {
         if let Some(reply) = self.stable_reply.lock().clone()
             && request.target.run.is_none()
         {
@@ -109,7 +109,8 @@ impl SimulatedMetrics {
             }
             (MeasuredQuantity::Conversations(cases), None) => cases.draws,
             (MeasuredQuantity::Connections(side), _) => {
-                return access.pods(*side).await.map(|_| no_connections().into());
+                access.pods(*side).await?;
+                return Ok(no_connections().into());
             }
             (MeasuredQuantity::Metric { query, credentials: secret }, _) => {
                 // A missing Secret fails the measurement, as in a cluster. session-api needs none.
@@ -145,8 +146,9 @@ impl Default for SimulatedMetrics {
 #[async_trait]
 impl MetricSource for SimulatedMetrics {
     async fn attempt(&self, request: &MeasurementRequest, access: &dyn MeasurementAccess) -> MeasurementAttempt {
+        let observed = self.take(request, access).await;
         let lacks_data = self.lacks_data.load(Ordering::Relaxed);
-        into_attempt(self.take(request, access).await.map_err(|why| NoValue { lacks_data, ..why.into() }))
+        into_attempt(observed.map_err(|error| if lacks_data { NoValue::without_data(error.why) } else { error }))
     }
 
     async fn signing_keys(&self, _issuer: &str) -> Result<String, String> {

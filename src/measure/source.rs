@@ -21,8 +21,8 @@ pub(crate) trait MetricSource: Send + Sync {
 pub(crate) fn into_attempt(observed: Result<Observation, NoValue>) -> MeasurementAttempt {
     match observed {
         Ok(Observation { measured, details }) => (Ok(measured), details),
-        Err(NoValue { why, lacks_data, retry_after }) => {
-            (Err(why), MeasuredDetails { lacks_data, retry_after, ..MeasuredDetails::default() })
+        Err(NoValue { why, error, retry_after }) => {
+            (Err(why), MeasuredDetails { error: Some(error), retry_after, ..MeasuredDetails::default() })
         }
     }
 }

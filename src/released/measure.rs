@@ -164,7 +164,7 @@ impl MetricSource for SimulatedMetrics {
         request: &MeasurementRequest,
         access: &dyn MeasurementAccess,
     ) -> Result<Observation, String> {
-        self.take(&request.to_successor(), access).await
+        Ok(self.take(&request.to_successor(), access).await?)
     }
 
     async fn attempt(&self, request: &MeasurementRequest, access: &dyn MeasurementAccess) -> MeasurementAttempt {

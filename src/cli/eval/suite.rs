@@ -194,7 +194,7 @@ async fn run_cases(
         }
         let reports = stream::iter(round).map(async |number| {
             let case = &tests.cases[number];
-            let report = CaseReport::new(case, runner.run(&id_of(number), case, log).await);
+            let report = CaseReport::new(case, runner.run(&id_of(number), case, log).await.map_err(String::from));
             show_progress(progress, &report);
             (number, report)
         });

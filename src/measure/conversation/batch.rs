@@ -21,6 +21,7 @@ use crate::api::analysis::verdict::comparison::PairCounts;
 use crate::api::waiver::MAX_WAIVED_CASES;
 use crate::ids::MetricValue;
 use crate::manifest::read_cases;
+use crate::measure::no_value::NoValue;
 use crate::measure::{Observation, Places};
 use crate::object::short_hash;
 use crate::rollout::input::measurement::ConversationPurpose;
@@ -64,7 +65,7 @@ pub(super) async fn hold(
     request: &ConversationRequest,
     finished: &FinishedConversations,
     limits: (&Places, FailedAnswers),
-) -> Result<Observation, String> {
+) -> Result<Observation, NoValue> {
     let cases = cases_of(request)?;
     if request.runs_alone() {
         // No case may run outside a rollout.
@@ -93,7 +94,7 @@ async fn run_cases(
     request: &ConversationRequest,
     finished: &FinishedConversations,
     (places, answers): (&Places, FailedAnswers),
-) -> Result<Observation, String> {
+) -> Result<Observation, NoValue> {
     // A measurement may be taken twice. It then has the same id, and draws the same cases.
     let id = format!("{}-{}", target.rollout, short_hash(format!("{target:?}").as_bytes()));
     if request.query.confirms() || request.runs_alone() {
@@ -111,7 +112,7 @@ async fn run_cases(
             observer: None,
         };
         return run.measure().await.map_err(|error| match error {
-            ConfirmError::StableDown(why) => format!("{why}; {HOTFIX_HINT}"),
+            ConfirmError::StableDown(why) => format!("{why}; {HOTFIX_HINT}").into(),
             ConfirmError::Other(why) => why,
         });
     }
@@ -144,7 +145,7 @@ async fn run_cases(
                 };
                 finished.cases.lock().insert(number, done);
             }
-            Err(why) => drop(first_error.lock().get_or_insert(format!("case {:?}: {why}", case.name))),
+            Err(why) => drop(first_error.lock().get_or_insert(why.in_case(&case.name))),
         }
     };
     let rounds = CaseRounds::new(chosen, runner.pairwise().and_then(|task| task.settings.verdict), &id);
@@ -197,7 +198,7 @@ impl FinishedConversations {
         request: &ConversationRequest,
         planned: usize,
         answers: FailedAnswers,
-    ) -> Result<Option<PairwiseResult>, String> {
+    ) -> Result<Option<PairwiseResult>, NoValue> {
         let Some(task) = runner.pairwise() else { return Ok(None) };
         let pairs = self.pairs();
         let checked = task.check(&pairs, planned, runner.judge, &self.log.qualifications).await;
@@ -209,8 +210,8 @@ impl FinishedConversations {
         };
         self.cases.lock().retain(|_, case| !case.judged.as_ref().is_some_and(|pair| missing.outdates(pair)));
         Err(match missing {
-            MissingEvidence::StableDown { .. } => format!("{missing}; {HOTFIX_HINT}"),
-            _ => missing.to_string(),
+            MissingEvidence::StableDown { .. } => format!("{missing}; {HOTFIX_HINT}").into(),
+            _ => NoValue::from(&missing),
         })
     }
 

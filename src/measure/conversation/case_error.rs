@@ -1,6 +1,9 @@
 //! Why a case has no result.
 
-pub(super) use crate::rollout::input::measurement::NEITHER_ANSWERS;
+use crate::measure::no_value::NoValue;
+use crate::rollout::state::measurement_error::MeasurementError;
+
+pub(super) const NEITHER_ANSWERS: &str = "neither version answers";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct CaseError {
@@ -10,7 +13,8 @@ pub(crate) struct CaseError {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum CaseErrorCause {
-    /// Both versions, the judge or a content filter refuse the case.
+    NeitherAnswers,
+    /// The judge or a content filter refuses the case, or Serin cannot read the answers.
     Refusal,
     /// The case exceeds the judge's context.
     Length,
@@ -23,6 +27,10 @@ pub(super) enum CaseErrorCause {
 impl CaseError {
     pub(super) fn refusal(why: String) -> Self {
         Self { why, cause: CaseErrorCause::Refusal }
+    }
+
+    pub(super) fn neither_answers(why: &str) -> Self {
+        Self { why: format!("{NEITHER_ANSWERS}: {why}"), cause: CaseErrorCause::NeitherAnswers }
     }
 
     pub(super) fn is_of_this_case(&self) -> bool {
@@ -44,5 +52,16 @@ impl From<String> for CaseError {
 impl From<CaseError> for String {
     fn from(error: CaseError) -> Self {
         error.why
+    }
+}
+
+impl From<CaseError> for NoValue {
+    fn from(error: CaseError) -> Self {
+        match error.cause {
+            CaseErrorCause::NeitherAnswers => Self::new(MeasurementError::NeitherAnswers, error.why),
+            CaseErrorCause::Refusal | CaseErrorCause::Length | CaseErrorCause::NoVerdict | CaseErrorCause::Other => {
+                error.why.into()
+            }
+        }
     }
 }

@@ -137,7 +137,7 @@ impl Judge<'_> {
             Ok(preference) => Ok(preference.outcome == PairOutcome::Loss),
             Err(error) => match error.cause {
                 // A filtered pair is skipped.
-                CaseErrorCause::Refusal => Ok(true),
+                CaseErrorCause::Refusal | CaseErrorCause::NeitherAnswers => Ok(true),
                 CaseErrorCause::Length => Ok(false),
                 CaseErrorCause::NoVerdict | CaseErrorCause::Other => Err(error.why),
             },

@@ -152,19 +152,19 @@ pub(super) async fn measure(
     let of_candidate = watched(&candidate, AgentSide::Candidate);
     let of_stable = watched(&stable, AgentSide::Stable);
     let parties = ConversationParties { candidate: &of_candidate, stable: &of_stable, judge: judge.as_ref() };
-    let why = match parties.converse(target, request, access.finished(), (&source.conversations, source.answers)).await
-    {
-        Ok(observed) => return Ok(observed),
-        Err(why) => why,
-    };
+    let error =
+        match parties.converse(target, request, access.finished(), (&source.conversations, source.answers)).await {
+            Ok(observed) => return Ok(observed),
+            Err(error) => error,
+        };
     if of_candidate.has_lost_answer() && candidate.may_be_blocked() {
         // Only the effect on `may_be_blocked` matters: a policy would block stable too.
         let _ = stable.knock().await;
     }
     let may_be_blocked = stable.may_be_blocked() && source.forwarder.is_none();
-    let why = if may_be_blocked { format!("{why}; {BLOCKED_HINT}") } else { why };
+    let error = if may_be_blocked { error.reworded(|why| format!("{why}; {BLOCKED_HINT}")) } else { error };
     let retry_after = (of_candidate.has_lost_answer() || of_stable.has_lost_answer()).then_some(POD_RETRY);
-    Err(NoValue { retry_after, ..why.into() })
+    Err(NoValue { retry_after, ..error })
 }
 
 /// Serin waits only for a version whose answers decide. A check of stable asks whether users get
@@ -199,7 +199,7 @@ impl ConversationParties<'_> {
         request: &ConversationRequest,
         finished: &FinishedConversations,
         limits: (&Places, FailedAnswers),
-    ) -> Result<Observation, String> {
+    ) -> Result<Observation, NoValue> {
         let Self { candidate, stable, judge } = self;
         match request.purpose {
             ConversationPurpose::Candidate => {
@@ -231,10 +231,10 @@ impl ConversationParties<'_> {
                 Ok(observed)
             }
             ConversationPurpose::StableBesideCandidate { messages } => {
-                stable_check::ask(stable, Some(candidate), messages, target, request).await
+                Ok(stable_check::ask(stable, Some(candidate), messages, target, request).await?)
             }
             ConversationPurpose::StableAlone { messages, .. } => {
-                stable_check::ask(stable, None, messages, target, request).await
+                Ok(stable_check::ask(stable, None, messages, target, request).await?)
             }
         }
     }

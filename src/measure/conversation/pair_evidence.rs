@@ -6,6 +6,8 @@ use crate::api::analysis::pairwise::MIN_CASES;
 use crate::api::analysis::pairwise::findings::TieReason;
 use crate::api::analysis::pairwise::sequential::MIN_TO_PASS;
 use crate::ids::MetricValue;
+use crate::measure::no_value::NoValue;
+use crate::rollout::state::measurement_error::MeasurementError;
 use crate::rollout::state::pairwise::PairwiseResult;
 use crate::text::{counted, some_of};
 
@@ -23,7 +25,7 @@ const BLIND_PERCENT: u32 = 95;
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum MissingEvidence {
     #[error("{why}; this leaves out too many cases ({refused}), such as {case:?}")]
-    Refusals { refused: usize, case: String, why: String },
+    Refusals { refused: usize, case: String, why: String, error: Option<MeasurementError> },
     #[error("cannot compare {missed} of {total} cases ({why})")]
     StableDown { missed: usize, total: usize, why: String },
     #[error(
@@ -59,6 +61,15 @@ impl MissingEvidence {
     }
 }
 
+impl From<&MissingEvidence> for NoValue {
+    fn from(missing: &MissingEvidence) -> Self {
+        match missing {
+            MissingEvidence::Refusals { error: Some(error), .. } => Self::new(*error, missing.to_string()),
+            _ => missing.to_string().into(),
+        }
+    }
+}
+
 /// Checks that only a few of the `planned` cases are left out.
 pub(super) fn check_refusals<'a>(
     pairs: impl IntoIterator<Item = &'a JudgedPair>,
@@ -71,6 +82,7 @@ pub(super) fn check_refusals<'a>(
             refused: refused.len(),
             case: pair.case.clone(),
             why: pair.reason().to_owned(),
+            error: pair.error,
         }),
         Some(_) | None => Ok(()),
     }

@@ -9,8 +9,10 @@ use crate::api::analysis::conversation::{Answer, TestCase};
 use crate::api::analysis::pairwise::PairOutcome;
 use crate::api::analysis::pairwise::findings::{TieReason, VersionSizes};
 use crate::api::analysis::pairwise::settings::PairwiseSettings;
+use crate::measure::no_value::NoValue;
 use crate::rollout::state::cases::QuotedAnswers;
 use crate::rollout::state::excerpt::quote;
+use crate::rollout::state::measurement_error::MeasurementError;
 use crate::rollout::state::transcript::PairVerdict;
 use crate::text::without_controls;
 
@@ -49,6 +51,8 @@ pub(crate) struct JudgedPair {
     pub(crate) outcome: PairOutcome,
     pub(super) tie: Option<TieReason>,
     pub(super) basis: PairBasis,
+    /// Why it was left out.
+    pub(super) error: Option<MeasurementError>,
     pub(super) case: String,
     pub(super) kind: Option<String>,
     pub(super) is_required: bool,
@@ -81,9 +85,9 @@ impl JudgedPair {
             .any(|(one, other)| one.text.trim() != other.text.trim() || one.tool_calls != other.tool_calls);
         let failure = result.candidate.failure.as_ref().map(|failure| failure.what.as_str());
         let mut pair = match (candidate, stable) {
-            ([], []) if case.is_required => Self::left_out(case, PairBasis::NotJudged, NEITHER_ANSWERS),
+            ([], []) if case.is_required => Self::unanswered(case),
             ([], []) => {
-                return Err(CaseError::refusal(format!("{NEITHER_ANSWERS}: {}", failure.unwrap_or_default())));
+                return Err(CaseError::neither_answers(failure.unwrap_or_default()));
             }
             ([], _) => {
                 let loss = Preference::new(PairOutcome::Loss, failure.unwrap_or_default().to_owned());
@@ -136,11 +140,18 @@ impl JudgedPair {
             let why = "the judge refuses to read the candidate's answer, but not stable's".to_owned();
             return Ok(Self::new(case, PairBasis::Answers, &Preference::new(PairOutcome::Loss, why)));
         }
-        Ok(Self::left_out(case, PairBasis::NotJudged, &error.why))
+        Ok(Self::left_out(case, PairBasis::NotJudged, error))
     }
 
-    pub(super) fn left_out(case: &TestCase, basis: PairBasis, why: &str) -> Self {
-        Self::new(case, basis, &Preference { outcome: PairOutcome::Tie, tie: None, reason: why.to_owned() })
+    pub(super) fn left_out(case: &TestCase, basis: PairBasis, error: CaseError) -> Self {
+        let NoValue { why, error, .. } = error.into();
+        let tie = Preference { outcome: PairOutcome::Tie, tie: None, reason: why };
+        Self { error: Some(error), ..Self::new(case, basis, &tie) }
+    }
+
+    pub(super) fn unanswered(case: &TestCase) -> Self {
+        let error = CaseError { why: NEITHER_ANSWERS.to_owned(), cause: CaseErrorCause::NeitherAnswers };
+        Self::left_out(case, PairBasis::NotJudged, error)
     }
 
     fn new(case: &TestCase, basis: PairBasis, preference: &Preference) -> Self {
@@ -149,6 +160,7 @@ impl JudgedPair {
             outcome: preference.outcome,
             tie: preference.tie,
             basis,
+            error: None,
             case: without_controls(&case.name),
             kind: case.kind.as_deref().map(without_controls),
             is_required: case.is_required,

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 
-use super::case_error::{CaseError, NEITHER_ANSWERS};
+use super::case_error::CaseError;
 use super::pairs::PairBasis;
 use super::reachability::ListenerLog;
 use super::simulated_user::CaseScript;
@@ -16,6 +16,7 @@ use super::unshown::UnshownMatch;
 use super::{CUT_OFF, FailedAnswers, Judge, JudgedPair, MAX_PROMPT_BYTES, PairwiseTask, Qualifications, Respondent};
 use crate::api::analysis::conversation::http_template::strings_mut;
 use crate::api::analysis::conversation::{Answer, Grade, TestCase};
+use crate::measure::no_value::NoValue;
 use crate::rollout::input::measurement::ConversationRequest;
 use crate::rollout::state::cases::{FailedCase, StableResult};
 use crate::text::{one_line, shorten, without_controls};
@@ -172,12 +173,12 @@ impl CaseRunner<'_> {
     ///
     /// # Errors
     /// If the result says nothing about the candidate.
-    pub(crate) async fn run(&self, id: &str, case: &TestCase, log: &CaseLog) -> Result<CaseResult, String> {
+    pub(crate) async fn run(&self, id: &str, case: &TestCase, log: &CaseLog) -> Result<CaseResult, NoValue> {
         let result = match self.result_of(id, case, log).await {
             Err(error) if error.is_of_this_case() && self.pairwise().is_some() && !case.is_required => CaseResult {
                 candidate: CaseAttempt::default(),
                 stable: None,
-                judged: Some(JudgedPair::left_out(case, PairBasis::NotGraded, &error.why)),
+                judged: Some(JudgedPair::left_out(case, PairBasis::NotGraded, error)),
                 warnings: Vec::new(),
             },
             result => result?,
@@ -187,7 +188,7 @@ impl CaseRunner<'_> {
         }
         // In an outage of the model, both versions may answer with an apology.
         if self.comparison == Comparison::Paired && case.is_required && result.passes() == [false, false] {
-            return Err("both versions fail this required case".to_owned());
+            return Err("both versions fail this required case".to_owned().into());
         }
         Ok(result)
     }
@@ -218,10 +219,10 @@ impl CaseRunner<'_> {
             (Err(why), None) if !(self.comparison == Comparison::None && has_server_error) => return Err(why.into()),
             // The vendor of the model may be down, or the credential may be wrong.
             (Err(why), Some(Err(AttemptError::Agent(other)))) if why == *other => {
-                return Err(CaseError::refusal(format!("{NEITHER_ANSWERS}: {why}")));
+                return Err(CaseError::neither_answers(&why));
             }
             (Err(why), Some(Err(AttemptError::Agent(other)))) => {
-                return Err(CaseError::refusal(format!("{NEITHER_ANSWERS}: {why}; stable: {other}")));
+                return Err(CaseError::neither_answers(&format!("{why}; stable: {other}")));
             }
             (Err(why), _) => CaseAttempt::unanswered(&why),
         };
@@ -254,7 +255,7 @@ impl CaseRunner<'_> {
         if let Some(task) = self.pairwise() {
             let is_unanswered = !result.candidate.is_answered() && !result.has_stable_answer();
             result.judged = Some(if is_unanswered && self.kind != TryKind::Only {
-                JudgedPair::left_out(case, PairBasis::NotJudged, NEITHER_ANSWERS)
+                JudgedPair::unanswered(case)
             } else {
                 JudgedPair::of(self.judge, task, case, &result).await?
             });

@@ -14,6 +14,7 @@ use crate::api::analysis::RolloutAnalysis;
 use crate::api::analysis::placeholders::BuiltInArguments;
 use crate::ids::AgentKey;
 use crate::object::Object;
+use crate::rollout::state::measurement_error::MeasurementError;
 
 fn read(path: &str) -> Value {
     serde_saphyr::from_str(&std::fs::read_to_string(format!("{}/{path}", env!("CARGO_MANIFEST_DIR"))).unwrap()).unwrap()
@@ -50,7 +51,9 @@ async fn recorded_scores_are_samples_and_no_scores_are_no_data() {
     for store in ["mlflow", "phoenix"] {
         assert_eq!(scores(store, &replaying(store, "bad scores").await, &[]).await, Ok((0.5, 200.0)));
         for name in ["no scores", "unknown"] {
-            assert!(scores(store, &replaying(store, name).await, &[]).await.unwrap_err().lacks_data);
+            assert!(
+                scores(store, &replaying(store, name).await, &[]).await.unwrap_err().error == MeasurementError::NoData
+            );
         }
     }
 }
@@ -92,7 +95,12 @@ async fn no_other_reply_becomes_a_score_or_is_quoted() {
         (json!({"errors": [{"message": "hush"}]}), "has `errors`", false),
     ] {
         let error = scores("langfuse", &TestServer::always(ok(reply)).await, &[]).await.unwrap_err();
-        assert!(error.why.contains(why) && !error.why.contains("hush") && error.lacks_data == lacks_data, "{error:?}");
+        assert!(
+            error.why.contains(why)
+                && !error.why.contains("hush")
+                && (error.error == MeasurementError::NoData) == lacks_data,
+            "{error:?}"
+        );
     }
     let limited = TestServer::always(json_response("429 Too Many Requests\r\nretry-after: 900", &json!({}))).await;
     assert_eq!(scores("mlflow", &limited, &[]).await.unwrap_err().retry_after, Some(Duration::from_mins(15)));

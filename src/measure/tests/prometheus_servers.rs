@@ -1,6 +1,7 @@
 //! Servers with the API of Prometheus, and proxies in front of them.
 
 use super::*;
+use crate::rollout::state::measurement_error::MeasurementError;
 
 /// A response with the value 0 and further fields.
 fn zero(fields: Value) -> Reply {
@@ -93,9 +94,12 @@ async fn a_share_needs_samples_and_no_more_events_than_that() {
     assert_eq!(share("10", "40").await, Ok((0.25, 40.0)));
     assert_eq!(share("41", "40").await, Ok((1.0, 40.0)));
     let idle = share("0", "0").await.unwrap_err();
-    assert!(idle.lacks_data && idle.why.contains("no requests, or finish none"));
+    assert!(idle.error == MeasurementError::NoData && idle.why.contains("no requests, or finish none"));
     for (events, total) in [("80", "40"), ("-1", "40"), ("-2", "-1")] {
         let error = share(events, total).await.unwrap_err();
-        assert!(!error.lacks_data && error.why.contains("must be a part of all samples"), "{events}");
+        assert!(
+            error.error != MeasurementError::NoData && error.why.contains("must be a part of all samples"),
+            "{events}"
+        );
     }
 }

@@ -10,6 +10,7 @@ use crate::api::version::Edit;
 use crate::api::workload::{
     STATEFUL_SET, TESTED_KINDS, Workload, checks_release, followed_deployment, is_in_place, pod_source,
 };
+use crate::chain::Chain;
 use crate::cluster::{ClusterError, ClusterReader};
 use crate::ids::AgentKey;
 use crate::object::{Kind, LabelSelector, Object, ObjectKey};
@@ -50,7 +51,7 @@ impl Controller {
         let Some(workload) = workload.filter(|_| checks_release(&world.agent)) else { return };
         match self.read_app(world, workload).await {
             Ok(app) => world.app = Some(app),
-            Err(_) => world.deployments_are_current = false,
+            Err(error) => world.app_error = Some(Chain(&error).to_string()),
         }
     }
 

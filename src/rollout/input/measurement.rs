@@ -15,6 +15,7 @@ use crate::decision::AnalysisPlace;
 use crate::ids::{AgentKey, MetricValue, RolloutId};
 use crate::object::Object;
 use crate::rollout::state::cases::TestedCases;
+use crate::rollout::state::measurement_error::MeasurementError;
 use crate::rollout::state::measurements::TemplateVersion;
 use crate::rollout::state::pairwise::PairwiseResult;
 use crate::rollout::state::side_records::SideRecord;
@@ -99,12 +100,6 @@ pub(crate) enum MeasuredQuantity {
     /// A metric with the provider `conversation`.
     Conversations(Box<ConversationRequest>),
 }
-
-/// The error of a measurement has these words if a case has no answer of any version.
-pub(crate) const NEITHER_ANSWERS: &str = "neither version answers";
-
-/// The same for a version that runs alone.
-pub(crate) const GIVES_NO_ANSWER: &str = "the app gives no answer";
 
 /// The conversations of one measurement.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -201,6 +196,13 @@ pub struct Measurement {
     pub details: MeasuredDetails,
 }
 
+impl Measurement {
+    /// `None`: it has a value.
+    pub(crate) fn error(&self) -> Option<MeasurementError> {
+        self.result.is_err().then(|| self.details.error.unwrap_or(MeasurementError::Unavailable))
+    }
+}
+
 /// What some providers know besides the value.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MeasuredDetails {
@@ -223,8 +225,8 @@ pub struct MeasuredDetails {
     pub(crate) suspect: Option<SuspectCase>,
     /// The sessions of both versions that `arenaEval` has found since the start of the rollout.
     pub(crate) sessions: Vec<ScoredSession>,
-    /// Whether there is no value because the server has no data, as without requests.
-    pub(crate) lacks_data: bool,
+    /// Why there is no value. Read it with [`Measurement::error`].
+    pub(crate) error: Option<MeasurementError>,
     /// How long to wait after an attempt without a value, as by `Retry-After`.
     pub(crate) retry_after: Option<Duration>,
 }

@@ -1,11 +1,11 @@
-//! Who serves the users of an agent, and why. Only this file decides a takeover.
+//! Who serves the users of an agent, and why. Only this file decides a takeover or a stand-in.
 //!
 //! Another tool applies Services and Secrets at once, which can break the version that Serin holds.
 //!
 //! | Stable | The candidate gets the traffic |
 //! |---|---|
 //! | is cut off from its Service | as soon as its containers are ready, and keeps it if it fails |
-//! | gives no answer (`rules/stable_tests`) | when it has passed its tests |
+//! | gives no answer (`rules/running`) | when it has passed its tests |
 //! | answers nothing when the candidate fails (`rules/before_rollback.rs`) | at once, and so do its successors |
 //! | has a [`StableDefect`] | by its steps, without the timed pauses |
 //!
@@ -25,6 +25,7 @@ use crate::decision::RollbackReason;
 use crate::ids::Weight;
 use crate::rollout::state::active::{ActiveRollout, Phase};
 use crate::rollout::state::failure::{HeldFailure, StandIn};
+use crate::rollout::state::recorded::RolloutState;
 use crate::workload::AgentSide;
 
 /// How long new pods must fail to start. Registries and webhooks often recover sooner.
@@ -51,6 +52,20 @@ pub(crate) enum StableDefect {
     /// It keeps giving server errors in a case that the candidate answers.
     FailsCase,
     CannotStartPods,
+}
+
+/// Whether stable could take the traffic now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum StableHealth {
+    Works,
+    /// A test message is about to tell.
+    Pending,
+    /// No test message can tell, as when both versions fail.
+    Unclear,
+    /// It answers, but keeps giving server errors in a case that the candidate answers.
+    FailsCase,
+    NoReadyPod,
+    NoAnswer,
 }
 
 /// Who serves in place of a stable version that is cut off or down.
@@ -110,6 +125,43 @@ impl AgentContext<'_> {
             Some(StableFault::Silent { since }) => Serving::StableSilent { since: *since },
             Some(StableFault::CutOff(cause)) => Serving::StableCutOff { cause, substitute: self.substitute(rollout) },
             Some(StableFault::Down(cause)) => Serving::StableDown { cause, substitute: self.substitute(rollout) },
+        }
+    }
+
+    /// Ends the stand-in, unless the next `state` has a candidate that a person still wants.
+    pub(crate) fn expire_stand_in(&self, state: &mut RolloutState) {
+        let goes_on = state.active.as_ref().is_some_and(|rollout| match rollout.phase {
+            _ if !self.runs_baseline_of(rollout) => false,
+            Phase::RollingBack { reason } => reason.is_replacement() && self.candidate.is_some(),
+            Phase::Stepping(_) | Phase::AwaitingPromotion { .. } | Phase::Promoting => true,
+        });
+        if !goes_on {
+            state.pods.running.stand_in = None;
+        }
+    }
+
+    /// Why a failed candidate serves in place of a stable version with this `health`. It does not
+    /// after a failed required case, during a freeze, or before an approval.
+    pub(crate) fn stand_in(
+        &self,
+        rollout: &ActiveRollout,
+        health: StableHealth,
+        state: &RolloutState,
+    ) -> Option<StandIn> {
+        if state.pods.timers.failure.as_ref().is_some_and(|failure| failure.evidence.has_required_case) {
+            return None;
+        }
+        let restart = self.last_restart(AgentSide::Stable);
+        let before = match state.pods.running.stand_in.clone() {
+            None if self.freeze().is_some() || self.next_approval(rollout).is_some() => return None,
+            Some(StandIn::NoAnswer { restart: known }) if known != restart => Some(StandIn::NoReadyPod),
+            before => before,
+        };
+        match health {
+            StableHealth::Works | StableHealth::FailsCase => None,
+            StableHealth::Pending | StableHealth::Unclear => before,
+            StableHealth::NoReadyPod => before.or(Some(StandIn::NoReadyPod)),
+            StableHealth::NoAnswer => Some(StandIn::NoAnswer { restart }),
         }
     }
 

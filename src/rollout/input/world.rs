@@ -52,6 +52,8 @@ pub(crate) struct World {
     pub(crate) other_tool: Option<ToolObjects>,
     /// `None`: the agent does not check its releases, or the workloads cannot be read.
     pub(crate) app: Option<AppWorkloads>,
+    /// Why they cannot be read. That holds only the release check.
+    pub(crate) app_error: Option<String>,
 }
 
 /// What the versions of an agent refer to. `input/version.rs` and `writes` read it.
@@ -171,6 +173,7 @@ impl World {
             version_origin: VersionOrigin::of(&agent),
             other_tool: ToolObjects::empty_for(&agent),
             app: None,
+            app_error: None,
             agent,
             origin,
             overlay: OverlayView::default(),

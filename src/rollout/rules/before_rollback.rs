@@ -7,7 +7,7 @@
 //! | keeps giving server errors in a case | is kept, without traffic |
 //! | has no ready pod, or gives no answer | is kept, and stands in |
 //!
-//! It does not stand in after a failed required case, during a freeze, or before an approval.
+//! `input/serving.rs` decides whether it may stand in.
 //! A kept candidate is neither proven nor rejected, so nothing is committed. Its rollback follows
 //! as soon as stable works.
 
@@ -17,13 +17,13 @@ use crate::decision::RollbackReason;
 use crate::object::short_hash;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::pod::PodState;
-use crate::rollout::input::serving::Serving;
+use crate::rollout::input::serving::{Serving, StableHealth};
 use crate::rollout::rules::measuring::find_template;
 use crate::rollout::rules::outcome::{CandidateFailure, PhaseOutcome, routing_of_candidate};
-use crate::rollout::rules::stable_tests::health::StableHealth;
+use crate::rollout::rules::running::health;
 use crate::rollout::rules::waiting::WaitReason;
-use crate::rollout::state::active::{ActiveRollout, Phase};
-use crate::rollout::state::failure::{HeldFailure, StandIn};
+use crate::rollout::state::active::ActiveRollout;
+use crate::rollout::state::failure::HeldFailure;
 use crate::rollout::state::recorded::RolloutState;
 use crate::workload::AgentSide;
 
@@ -62,8 +62,8 @@ pub(super) fn review(
     if state.pods.timers.failure.is_none() && state.pods.running.stand_in.is_none() {
         return outcome;
     }
-    let health = StableHealth::of(agent, &RolloutState { active: Some(rollout.clone()), ..state.clone() });
-    state.pods.running.stand_in = stand_in(agent, rollout, health, state);
+    let health = health::of_stable(agent, &RolloutState { active: Some(rollout.clone()), ..state.clone() });
+    state.pods.running.stand_in = agent.stand_in(rollout, health, state);
     let has_missed = state.pods.running.stable_check.as_ref().is_some_and(|check| check.has_missed());
     let (PhaseOutcome::Fail(_), Some(held)) = (&outcome, &mut state.pods.timers.failure) else { return outcome };
     held.is_kept |= agent.state.pods.running.stand_in.is_some();
@@ -80,41 +80,6 @@ pub(super) fn review(
     held.is_barred |= held.evidence.has_required_case;
     let reason = if held.is_kept { WaitReason::FailureKept(held.detail.clone()) } else { WaitReason::StableAnswer };
     PhaseOutcome::Stay(reason.into())
-}
-
-/// Ends the stand-in, unless the next `state` has a candidate that a person still wants.
-pub(super) fn expire_stand_in(agent: &AgentContext<'_>, state: &mut RolloutState) {
-    let goes_on = state.active.as_ref().is_some_and(|rollout| match rollout.phase {
-        _ if !agent.runs_baseline_of(rollout) => false,
-        Phase::RollingBack { reason } => reason.is_replacement() && agent.candidate.is_some(),
-        Phase::Stepping(_) | Phase::AwaitingPromotion { .. } | Phase::Promoting => true,
-    });
-    if !goes_on {
-        state.pods.running.stand_in = None;
-    }
-}
-
-fn stand_in(
-    agent: &AgentContext<'_>,
-    rollout: &ActiveRollout,
-    health: StableHealth,
-    state: &RolloutState,
-) -> Option<StandIn> {
-    if state.pods.timers.failure.as_ref().is_some_and(|failure| failure.evidence.has_required_case) {
-        return None;
-    }
-    let restart = agent.last_restart(AgentSide::Stable);
-    let before = match state.pods.running.stand_in.clone() {
-        None if agent.freeze().is_some() || agent.next_approval(rollout).is_some() => return None,
-        Some(StandIn::NoAnswer { restart: known }) if known != restart => Some(StandIn::NoReadyPod),
-        before => before,
-    };
-    match health {
-        StableHealth::Works | StableHealth::FailsCase => None,
-        StableHealth::Pending | StableHealth::Unclear => before,
-        StableHealth::NoReadyPod => before.or(Some(StandIn::NoReadyPod)),
-        StableHealth::NoAnswer => Some(StandIn::NoAnswer { restart }),
-    }
 }
 
 /// A candidate whose pods do not start is no better than any stable version.

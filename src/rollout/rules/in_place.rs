@@ -5,7 +5,7 @@
 //! |---|---|
 //! | is new | waits for its pods, runs the steps, and then proves or rejects it |
 //! | is rejected | prepares its revert, and tests it again if anything else changes |
-//! | is the first one, or a proven one | runs the `release_check` |
+//! | is the first one, or a proven one | runs the check of `running` |
 
 use jiff::SignedDuration;
 
@@ -15,12 +15,12 @@ use crate::decision::RollbackReason;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployed::{DeployUpdate, VersionOrigin};
 use crate::rollout::rules::outcome::{PhaseOutcome, StepOutcome, Transition, routing_of_candidate};
-use crate::rollout::rules::release_check::readiness::{self, POD_POLL, Readiness};
+use crate::rollout::rules::running::readiness::{self, POD_POLL, Readiness};
 use crate::rollout::rules::steps::{analysis, pause};
 use crate::rollout::rules::transition::{self, WATCH_RETRY};
 use crate::rollout::rules::veto::veto;
 use crate::rollout::rules::waiting::{Wait, WaitReason};
-use crate::rollout::rules::{holds, on_edit, rejection, release_check, start, untold};
+use crate::rollout::rules::{holds, on_edit, rejection, running, start, unmeasured, untold};
 use crate::rollout::state::active::{ActiveRollout, Phase, StepProgress};
 use crate::rollout::state::candidates::RejectedCandidate;
 use crate::rollout::state::cases::StableResult;
@@ -41,16 +41,18 @@ pub(crate) fn next(agent: &AgentContext<'_>) -> Transition {
     next.state.mark_in_place();
     if !agent.state.is_in_place() {
         end_canaries(agent, &mut next);
-    } else if release_check::is_observable(agent, &next.state) {
+    } else if running::is_observable(agent, &next.state) {
         decide(agent, &mut next);
-    } else if !agent.world.deployments_are_current {
-        next.waiting = Some(WaitReason::Workload("the API server to return the workloads and their pods".to_owned()));
+    } else if !agent.world.deployments_are_current || agent.world.app_error.is_some() {
+        let why = agent.world.app_error.as_ref().map(|why| format!(" ({why})")).unwrap_or_default();
+        next.waiting =
+            Some(WaitReason::Workload(format!("the API server to return the workloads and their pods{why}")));
         next.wake_by(after(agent.now, WATCH_RETRY));
     } else if next.state.active.is_some() {
         next.waiting = Some(if agent.is_synced() { WaitReason::Settling } else { WaitReason::NotSynced });
     }
     transition::note_candidate(agent, &mut next.state);
-    release_check::update(agent, &mut next);
+    running::run_check(agent, &mut next);
     untold::update(agent, &mut next);
     let own = agent.world.app.as_ref().and_then(|app| app.own.as_ref());
     if own.is_some_and(|own| own.counts().lacks_pods()) {
@@ -82,8 +84,10 @@ fn decide(agent: &AgentContext<'_>, next: &mut Transition) {
     let Some(mut rollout) = next.state.active.take() else { return start_if_new(agent, next) };
     let outcome = veto(agent, &rollout).unwrap_or_else(|| outcome_of(agent, &mut rollout, next));
     next.wake_at = Some(agent.now);
+    let mut error = None;
     match outcome {
         PhaseOutcome::Stay(wait) => {
+            error = wait.error;
             next.waiting = wait.reason;
             next.wake_at = wait.until;
             next.measurements = wait.measurements;
@@ -106,6 +110,7 @@ fn decide(agent: &AgentContext<'_>, next: &mut Transition) {
             take_back(agent, next, rollout, failure.reason, failure.detail, Some(evidence));
         }
     }
+    unmeasured::note_error(&mut next.state, error);
 }
 
 fn start_if_new(agent: &AgentContext<'_>, next: &mut Transition) {

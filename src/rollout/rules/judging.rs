@@ -11,6 +11,7 @@ use crate::ids::MetricValue;
 use crate::rollout::input::measurement::{MeasuredDetails, MeasuredValue, Measurement};
 use crate::rollout::state::cases::TestedCases;
 use crate::rollout::state::confirmation::Confirmation;
+use crate::rollout::state::measurement_error::MeasurementError;
 use crate::rollout::state::measurements::{MetricRecord, TakenMeasurement};
 use crate::rollout::state::pairwise::NOT_WORSE;
 use crate::rollout::state::side_records::{MetricRecords, SideRecord};
@@ -50,10 +51,10 @@ pub(super) struct MeasuredVersions<'a> {
 }
 
 impl MeasuredVersions<'_> {
-    /// Whether a result has no value although its server has answered. A verdict without samples
-    /// has a value.
-    pub(super) fn lacks_data(self) -> bool {
-        self.stable.into_iter().chain([self.candidate]).all(|it| it.details.lacks_data || it.result.is_ok())
+    /// Why the results cannot be judged. If each has a value, a verdict lacks its samples.
+    pub(super) fn error(self) -> MeasurementError {
+        let errors = self.stable.into_iter().chain([self.candidate]).filter_map(Measurement::error);
+        errors.max().unwrap_or(MeasurementError::NoData)
     }
 
     /// How long a server has asked Serin to wait.

@@ -22,9 +22,10 @@ use crate::rollout::input::serving::Serving;
 use crate::rollout::input::version::AgentVersion;
 use crate::rollout::rules::judging::{JudgedValue, MeasuredVersions, judge};
 use crate::rollout::rules::step_selection::StepSelection;
-use crate::rollout::rules::waiting::{Lack, Wait, WaitReason};
+use crate::rollout::rules::waiting::{Wait, WaitReason};
 use crate::rollout::rules::waivers;
 use crate::rollout::state::AnalysisProblem;
+use crate::rollout::state::measurement_error::MeasurementError;
 use crate::rollout::state::measurements::{MetricRecord, TakenMeasurement, TemplateVersion};
 use crate::rollout::state::side_records::{MetricRecords, SideRecord};
 use crate::text::has_same_words;
@@ -155,8 +156,8 @@ impl<'a> Measuring<'a> {
             }
             Some((at, Err(why))) => {
                 if !metric.is_dry_run {
-                    let lacks_data = measured.is_some_and(MeasuredVersions::lacks_data);
-                    self.note(format!("{}: {why}", metric.name), if lacks_data { Lack::Data } else { Lack::Answer });
+                    let error = measured.map_or(MeasurementError::Unavailable, MeasuredVersions::error);
+                    self.note(format!("{}: {why}", metric.name), error);
                 }
                 let retry = measured.map_or(retry, |measured| self.wait_after_error(&next, measured));
                 // A comparison with stable can succeed now, because a takeover does not need it.
@@ -265,12 +266,12 @@ impl<'a> Measuring<'a> {
     }
 
     pub(super) fn note_problem(&mut self, why: String) {
-        self.note(why, Lack::Answer);
+        self.note(why, MeasurementError::Unavailable);
     }
 
-    fn note(&mut self, why: String, lack: Lack) {
+    fn note(&mut self, why: String, error: MeasurementError) {
         self.problem.get_or_insert(why);
-        self.wait.lack = self.wait.lack.max(Some(lack));
+        self.wait.error = self.wait.error.max(Some(error));
     }
 
     pub(super) fn wake_at(&mut self, at: Timestamp) {

@@ -9,8 +9,7 @@
 //! | What does a freeze, an outage of git or an undeployed revert hold? | `start`, `holds` |
 //! | How do an abort and a `git revert` stop a rollout? | `veto` |
 //! | Which steps does a hotfix or a takeover skip? | `step_selection` |
-//! | Does stable still answer? Does a first version pass? | `stable_tests` |
-//! | Does the rest of a release work, such as its workers? | `release_check` |
+//! | Does stable still answer? Do a first version and the rest of a release pass? | `running` |
 //! | How is a workload tested in place? | `in_place` |
 //! | When do the pods of a followed Deployment restart? | `restarts` |
 //! | Which image does a tag such as `latest` stand for? | `floating_tags`, `pins` |
@@ -53,14 +52,13 @@ pub(crate) mod pack_content;
 pub(crate) mod pins;
 pub(crate) mod pods;
 mod rejection;
-pub(crate) mod release_check;
 pub(crate) mod remembered;
 pub(crate) mod replicas;
 pub(crate) mod restarts;
 pub(crate) mod rollback;
 pub(crate) mod routes;
+pub(crate) mod running;
 mod settled;
-pub(crate) mod stable_tests;
 mod start;
 pub(crate) mod steps;
 pub(crate) mod transition;

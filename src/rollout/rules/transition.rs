@@ -26,8 +26,8 @@ use crate::rollout::rules::step_selection::{StepSelection, is_skipped, next_step
 use crate::rollout::rules::veto::{is_emergency, veto, withdrawal};
 use crate::rollout::rules::waiting::{Wait, WaitReason};
 use crate::rollout::rules::{
-    background, before_rollback, floating_tags, on_edit, rejection, release_check, replicas, restarts, rollback,
-    routes, settled, stable_tests, start, steps, trigger, unmeasured, untold,
+    background, before_rollback, floating_tags, on_edit, rejection, replicas, restarts, rollback, routes, running,
+    settled, start, steps, trigger, unmeasured, untold,
 };
 use crate::rollout::state::active::{ActiveRollout, Phase, StepProgress};
 use crate::rollout::state::candidates::Promotion;
@@ -48,12 +48,12 @@ pub(crate) fn next(agent: &AgentContext<'_>) -> Transition {
         next.state.background = None;
     }
     expire_pod_record(agent, &mut next.state);
-    before_rollback::expire_stand_in(agent, &mut next.state);
+    agent.expire_stand_in(&mut next.state);
     next.state.pods.running.original = restarts::original_identity(agent);
     next.state.pods.running.images = floating_tags::next(agent, &next.state);
     note_candidate(agent, &mut next.state);
-    stable_tests::update(agent, &mut next);
-    release_check::update(agent, &mut next);
+    running::watch_stable(agent, &mut next);
+    running::run_check(agent, &mut next);
     untold::update(agent, &mut next);
     next.state.routes.clone_from(&agent.observed_routes);
     next.state.objections.clone_from(&agent.route_record);
@@ -161,10 +161,10 @@ fn decide(agent: &AgentContext<'_>) -> Transition {
     let (outcome, watch) = with_overrides(agent, &rollout, outcome, &mut next);
     // After any change, the next evaluation follows at once.
     next.wake_at = Some(agent.now);
-    let mut lack = watch.lack;
+    let mut error = watch.error;
     match outcome {
-        PhaseOutcome::Stay(Wait { reason, until, measurements, upcoming, lack: of_step }) => {
-            lack = lack.max(of_step);
+        PhaseOutcome::Stay(Wait { reason, until, measurements, upcoming, error: of_step }) => {
+            error = error.max(of_step);
             (next.waiting, next.wake_at, next.measurements, next.upcoming) = (reason, until, measurements, upcoming);
             next.state.active = Some(rollout);
         }
@@ -205,7 +205,8 @@ fn decide(agent: &AgentContext<'_>) -> Transition {
     }
     next.measurements.extend(watch.measurements);
     next.upcoming.extend(watch.upcoming);
-    let (unmeasured, until) = unmeasured::next(agent, &next.state, lack);
+    unmeasured::note_error(&mut next.state, error);
+    let (unmeasured, until) = unmeasured::next(agent, &next.state, error);
     next.state.pods.timers.unmeasured = unmeasured;
     next.wake_at = next.wake_at.into_iter().chain(watch.until).chain(until).min();
     next

@@ -14,20 +14,20 @@ use jiff::{SignedDuration, Timestamp};
 use crate::api::duration::after;
 use crate::ids::Weight;
 use crate::rollout::input::context::AgentContext;
-use crate::rollout::rules::waiting::Lack;
 use crate::rollout::state::active::Phase;
+use crate::rollout::state::measurement_error::MeasurementError;
 use crate::rollout::state::pods::Unmeasured;
 use crate::rollout::state::recorded::RolloutState;
 
 /// With 3, a candidate that never has data gets its share for a quarter of the time.
 const SUSPENDED_DEADLINES: i32 = 3;
 
-/// What to record about the traffic in the next `state`, and when that changes by itself. `lack` is
+/// What to record about the traffic in the next `state`, and when that changes by itself. `error` is
 /// why the last attempts had no value, if this evaluation has read them.
 pub(super) fn next(
     agent: &AgentContext<'_>,
     state: &RolloutState,
-    lack: Option<Lack>,
+    error: Option<MeasurementError>,
 ) -> (Option<Unmeasured>, Option<Timestamp>) {
     let Some(rollout) = state.active.as_ref().filter(|_| agent.safeguards.withholds_traffic) else {
         return (None, None);
@@ -39,14 +39,25 @@ pub(super) fn next(
     let of_background = state.background.as_ref().and_then(|background| background.problem.as_ref());
     let has_weight = rollout.desired_weight(agent.total_replicas()) != Some(Weight::ZERO);
     let since = of_step.into_iter().chain(of_background).map(|problem| problem.since).min().filter(|_| has_weight);
-    advance(agent.state.pods.timers.unmeasured, since, lack, agent.progress_deadline(), agent.now)
+    advance(agent.state.pods.timers.unmeasured, since, error, agent.progress_deadline(), agent.now)
+}
+
+/// Records whether the app itself keeps the current step from measuring. Without a new `error`, as
+/// after a restart of Serin, the recorded one stays.
+pub(super) fn note_error(state: &mut RolloutState, error: Option<MeasurementError>) {
+    let has_problem = match state.active.as_ref().map(|rollout| &rollout.phase) {
+        Some(Phase::Stepping(progress)) => progress.problem.is_some(),
+        _ => false,
+    };
+    let recorded = &mut state.pods.timers.app_error;
+    *recorded = error.or(*recorded).filter(|error| has_problem && error.is_of_app());
 }
 
 /// `since` is the time of the first measurement without a value. `None`: all have one.
 fn advance(
     before: Option<Unmeasured>,
     since: Option<Timestamp>,
-    lack: Option<Lack>,
+    error: Option<MeasurementError>,
     deadline: SignedDuration,
     now: Timestamp,
 ) -> (Option<Unmeasured>, Option<Timestamp>) {
@@ -56,11 +67,11 @@ fn advance(
     let (since, before) = match (since, before) {
         (None, None | Some(Unmeasured::Returned { .. })) => return (before, None),
         (None, Some(_)) => return returned,
-        (Some(_), Some(Unmeasured::Withheld)) if lack == Some(Lack::Data) => return returned,
+        (Some(_), Some(Unmeasured::Withheld)) if error == Some(MeasurementError::NoData) => return returned,
         (Some(_), Some(Unmeasured::Withheld)) => return (before, None),
         (Some(_), Some(Unmeasured::Suspended { until })) => {
-            return match lack {
-                Some(Lack::Answer) => (Some(Unmeasured::Withheld), None),
+            return match error {
+                Some(error) if error != MeasurementError::NoData => (Some(Unmeasured::Withheld), None),
                 _ if now >= until => returned,
                 // The clock may have been set back.
                 _ => suspended(until.min(latest_end)),
@@ -72,10 +83,10 @@ fn advance(
         (Some(since), None) => (since, None),
     };
     let due = after(since, deadline);
-    match lack {
+    match error {
         _ if now < due => (before, Some(due)),
-        Some(Lack::Answer) => (Some(Unmeasured::Withheld), None),
-        Some(Lack::Data) => suspended(latest_end),
+        Some(MeasurementError::NoData) => suspended(latest_end),
+        Some(_) => (Some(Unmeasured::Withheld), None),
         // After a restart, the next attempt may have a value.
         None => (before, None),
     }

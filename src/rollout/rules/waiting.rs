@@ -15,6 +15,7 @@ use crate::decision::RollbackReason;
 use crate::ids::{AgentKey, CommitSha, RolloutId};
 use crate::rollout::input::freeze::ActiveFreeze;
 use crate::rollout::input::measurement::{MeasurementRequest, UpcomingMeasurement};
+use crate::rollout::state::measurement_error::MeasurementError;
 use crate::rollout::state::pods::Unmeasured;
 use crate::text::{counted, shorten};
 use crate::workload::AgentSide;
@@ -34,16 +35,7 @@ pub(crate) struct Wait {
     /// Measurements that are due later, and need no evaluation before.
     pub(crate) upcoming: Vec<UpcomingMeasurement>,
     /// Why the last attempts at measurements had no value.
-    pub(crate) lack: Option<Lack>,
-}
-
-/// What a measurement without a value lacks. Of several, the greatest counts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Lack {
-    /// Data, as without requests.
-    Data,
-    /// A usable answer, or a template.
-    Answer,
+    pub(crate) error: Option<MeasurementError>,
 }
 
 impl From<ActiveFreeze> for Wait {

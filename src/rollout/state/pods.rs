@@ -6,10 +6,11 @@ use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::api::duration::elapsed;
+use crate::rollout::state::check::{CheckCause, CheckRecord};
 use crate::rollout::state::failure::{HeldFailure, StandIn};
-use crate::rollout::state::first_test::FirstTest;
 use crate::rollout::state::format::is_default;
 use crate::rollout::state::images::ImageRecord;
+use crate::rollout::state::measurement_error::MeasurementError;
 use crate::rollout::state::release_check::ReleaseCheck;
 use crate::rollout::state::replaced::KeptVersion;
 use crate::rollout::state::restart::OriginalIdentity;
@@ -53,6 +54,9 @@ pub(crate) struct StepTimers {
     /// What has become of the traffic of a candidate that could not be measured.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) unmeasured: Option<Unmeasured>,
+    /// Why the current step has no value, if the app gives no answers.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) app_error: Option<MeasurementError>,
     /// Since when all timers are stopped, because the agent is suspended.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) suspended: Stopped,
@@ -95,10 +99,10 @@ pub(crate) struct RunningVersion {
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) stable_check: Option<Box<StableCheck>>,
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) first_test: Option<Box<FirstTest>>,
+    pub(crate) first_test: Option<Box<CheckRecord>>,
     /// The same after a rollback. It also ends when a rollout starts.
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) retest: Option<Box<FirstTest>>,
+    pub(crate) retest: Option<Box<CheckRecord>>,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) stand_in: Option<StandIn>,
     #[serde(skip_serializing_if = "is_default")]
@@ -107,6 +111,26 @@ pub(crate) struct RunningVersion {
     pub(crate) original: Option<OriginalIdentity>,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) release_check: Option<Box<ReleaseCheck>>,
+}
+
+impl RunningVersion {
+    pub(crate) fn check(&self, cause: CheckCause) -> Option<&CheckRecord> {
+        match cause {
+            CheckCause::FirstVersion => self.first_test.as_deref(),
+            CheckCause::Rollback => self.retest.as_deref(),
+            CheckCause::Release => Some(&self.release_check.as_ref()?.test),
+            CheckCause::TestsEdited => self.release_check.as_ref()?.edited_tests.as_ref(),
+        }
+    }
+
+    pub(crate) fn check_mut(&mut self, cause: CheckCause) -> Option<&mut CheckRecord> {
+        match cause {
+            CheckCause::FirstVersion => self.first_test.as_deref_mut(),
+            CheckCause::Rollback => self.retest.as_deref_mut(),
+            CheckCause::Release => Some(&mut self.release_check.as_mut()?.test),
+            CheckCause::TestsEdited => self.release_check.as_mut()?.edited_tests.as_mut(),
+        }
+    }
 }
 
 /// When a candidate that was isolated has joined the Service.

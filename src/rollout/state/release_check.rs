@@ -1,12 +1,12 @@
-//! The test of the running app after a release. `rules/release_check` decides each field.
+//! The test of the running app after a release. `rules/running` decides each field.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use super::check::CheckRecord;
 use super::delivery::ChangeState;
-use super::first_test::FirstTest;
 use super::format::is_default;
 use super::recorded::RolloutState;
 use crate::api::Version;
@@ -21,7 +21,10 @@ pub(crate) struct ReleaseCheck {
     /// When a part of the release has last changed.
     pub(crate) since: Timestamp,
     /// Its `version` is the deployed one, which can be on trial.
-    pub(crate) test: FirstTest,
+    pub(crate) test: CheckRecord,
+    /// The attempts with edited tests, until one of them has a result.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) edited_tests: Option<CheckRecord>,
     #[serde(flatten)]
     pub(crate) release: ObservedRelease,
     #[serde(flatten)]

@@ -1,4 +1,4 @@
-//! Whether stable still answers. `rules/stable_tests` decides each field.
+//! Whether stable still answers. `rules/running` decides each field.
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};

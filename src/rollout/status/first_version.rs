@@ -5,7 +5,7 @@ use super::release_check;
 use crate::api::conditions::Reason;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::state::candidates::{CandidateVersion, RejectedCandidate};
-use crate::rollout::state::first_test::FirstTestResult;
+use crate::rollout::state::check::CheckResult;
 use crate::rollout::state::recorded::RolloutState;
 
 pub(super) fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<(Reason, String)> {
@@ -19,7 +19,7 @@ pub(super) fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<
         );
         return Some((Reason::RejectedVersion, message));
     }
-    let FirstTestResult::Failed(why) = result(state)? else { return None };
+    let CheckResult::Failed(why) = result(state)? else { return None };
     let message = format!(
         "the first version fails its tests ({why}), and serves because there is no other; \
          correct the tests, or deploy a good version and run `serin promote {} --after-tests`",
@@ -29,13 +29,13 @@ pub(super) fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<
 }
 
 pub(super) fn warning(state: &RolloutState) -> Option<String> {
-    if let Some(FirstTestResult::NotRun(why)) = result(state) {
+    if let Some(CheckResult::NotRun(why)) = result(state) {
         return Some(format!("the first version could not be tested ({why})"));
     }
     match &state.pods.running.retest.as_ref()?.result {
-        FirstTestResult::NotRun(why) => Some(format!("stable could not be tested after the rollback ({why})")),
-        FirstTestResult::Tolerated(why) => Some(format!("stable missed some cases after the last rollback ({why})")),
-        FirstTestResult::Passed | FirstTestResult::Pending | FirstTestResult::Failed(_) => None,
+        CheckResult::NotRun(why) => Some(format!("stable could not be tested after the rollback ({why})")),
+        CheckResult::Tolerated(why) => Some(format!("stable missed some cases after the last rollback ({why})")),
+        CheckResult::Passed | CheckResult::Pending | CheckResult::Failed(_) => None,
     }
 }
 
@@ -43,17 +43,17 @@ pub(super) fn pending_test(agent: &AgentContext<'_>, state: &RolloutState) -> Op
     if state.active.is_some() || agent.total_replicas() == 0 || agent.is_app_deleted() {
         return None;
     }
-    if result(state) == Some(&FirstTestResult::Pending) {
+    if result(state) == Some(&CheckResult::Pending) {
         return Some("testing the first version".to_owned());
     }
     let retest = state.pods.running.retest.as_ref();
-    if retest.is_some_and(|retest| retest.attempts == 0 && !matches!(retest.result, FirstTestResult::NotRun(_))) {
+    if retest.is_some_and(|retest| retest.attempts == 0 && !matches!(retest.result, CheckResult::NotRun(_))) {
         return Some("testing stable after the rollback".to_owned());
     }
     release_check::pending(agent, state)
 }
 
-fn result(state: &RolloutState) -> Option<&FirstTestResult> {
+fn result(state: &RolloutState) -> Option<&CheckResult> {
     state.pods.running.first_test.as_ref().map(|test| &test.result)
 }
 

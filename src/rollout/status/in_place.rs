@@ -10,7 +10,7 @@ use crate::api::workload::revert_paths;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployment::Deployment;
 use crate::rollout::rules::outcome::Transition;
-use crate::rollout::rules::release_check::readiness::{self, Readiness};
+use crate::rollout::rules::running::readiness::{self, Readiness};
 use crate::rollout::state::candidates::RejectedCandidate;
 use crate::rollout::state::delivery::{ChangeState, TrackedChange};
 use crate::rollout::state::recorded::RolloutState;

@@ -8,8 +8,8 @@ use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::serving::{Serving, Substitute};
 use crate::rollout::rules::conversations::test_secrets;
 use crate::rollout::state::active::ActiveRollout;
+use crate::rollout::state::check::CheckResult;
 use crate::rollout::state::failure::HeldFailure;
-use crate::rollout::state::first_test::FirstTestResult;
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::stable_check::StableFinding;
 use crate::text::{inert, some_of};
@@ -71,7 +71,7 @@ pub(super) fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<
     if let Some(finding) = finding.as_deref().or(has_stand_in.then_some(NO_ANSWER_YET)) {
         return Some((Reason::StableNotAnswering, format!("{finding}; {advice}")));
     }
-    if let Some(FirstTestResult::Failed(why)) = state.pods.running.retest.as_ref().map(|test| &test.result) {
+    if let Some(CheckResult::Failed(why)) = state.pods.running.retest.as_ref().map(|test| &test.result) {
         let message = format!("stable fails its tests after the rollback ({why}); correct any outdated test; {advice}");
         return Some((Reason::StableFailsTests, message));
     }

@@ -6,11 +6,11 @@ use crate::api::conditions::Reason;
 use crate::api::duration::elapsed;
 use crate::ids::CommitSha;
 use crate::rollout::input::context::AgentContext;
-use crate::rollout::input::measurement::{GIVES_NO_ANSWER, NEITHER_ANSWERS};
-use crate::rollout::rules::release_check::is_at_rest;
-use crate::rollout::rules::release_check::readiness::{self, Readiness};
+use crate::rollout::rules::running::is_at_rest;
+use crate::rollout::rules::running::readiness::{self, Readiness};
 use crate::rollout::state::active::{ActiveRollout, Phase};
-use crate::rollout::state::first_test::FirstTestResult;
+use crate::rollout::state::check::{CheckCause, CheckResult};
+use crate::rollout::state::measurement_error::MeasurementError;
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::release_check::ReleaseCheck;
 use crate::text::{counted, some_of};
@@ -34,8 +34,8 @@ pub(super) fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<
     }
     match (readiness::of_app(agent, check), &check.test.result) {
         (Readiness::Blocked(why), _) => Some((Reason::NotTested, why)),
-        (_, FirstTestResult::Failed(why)) => Some((Reason::ReleaseFailed, failure(check, why))),
-        (_, FirstTestResult::NotRun(why)) if elapsed(check.since, check.test.at) >= agent.progress_deadline() => {
+        (_, CheckResult::Failed(why)) => Some((Reason::ReleaseFailed, failure(check, why))),
+        (_, CheckResult::NotRun(why)) if elapsed(check.since, check.test.at) >= agent.progress_deadline() => {
             Some((Reason::NotTested, cannot_test(why)))
         }
         _ => None,
@@ -54,7 +54,7 @@ pub(super) fn pod_problem(agent: &AgentContext<'_>, state: &RolloutState) -> Opt
     let check = state.release_check()?;
     match (readiness::of_app(agent, check), &check.test.result) {
         (Readiness::Blocked(why), _) => Some(why),
-        (_, FirstTestResult::Failed(why)) => Some(format!("the running release fails: {why}")),
+        (_, CheckResult::Failed(why)) => Some(format!("the running release fails: {why}")),
         (Readiness::Failed(why) | Readiness::FailedByVersion(why), _) => Some(why),
         _ => None,
     }
@@ -68,14 +68,17 @@ pub(super) fn pending(agent: &AgentContext<'_>, state: &RolloutState) -> Option<
     }
     Some(match (readiness::of_app(agent, check), &check.test.result) {
         (Readiness::Waiting { what, .. }, _) => format!("waiting for {what}"),
-        (_, FirstTestResult::NotRun(why)) => cannot_test(why),
+        (_, CheckResult::NotRun(why)) => cannot_test(why),
         _ => "testing the running release".to_owned(),
     })
 }
 
 pub(super) fn warnings(agent: &AgentContext<'_>, state: &RolloutState) -> Vec<String> {
     let mut warnings = Vec::new();
-    if let Some(FirstTestResult::Tolerated(why)) = state.release_check().map(|check| &check.test.result) {
+    if let Some(CheckResult::NotRun(why)) = state.pods.running.check(CheckCause::TestsEdited).map(|check| &check.result)
+    {
+        warnings.push(format!("cannot run the edited tests, retrying: {why}"));
+    } else if let Some(CheckResult::Tolerated(why)) = state.release_check().map(|check| &check.test.result) {
         warnings.push(format!("the running release has not passed all tests ({why})"));
     } else if let Some(known) = state.release_check().and_then(|check| check.evidence.known_failures.as_ref())
         && agent.is_in_place()
@@ -96,7 +99,7 @@ pub(super) fn has_new_image(agent: &AgentContext<'_>, state: &RolloutState) -> b
 /// The verdict on a commit that a failed check suspects.
 pub(super) fn of_suspect(check: &ReleaseCheck) -> String {
     match &check.test.result {
-        FirstTestResult::Failed(why) => failure(check, why),
+        CheckResult::Failed(why) => failure(check, why),
         _ => "the app failed its tests after this commit, and has changed since".to_owned(),
     }
 }
@@ -115,14 +118,18 @@ fn of_rollout(
     if let Readiness::Blocked(why) = readiness::of_own(agent, check) {
         return Some((Reason::NotTested, why));
     }
-    let problem = progress.problem.as_ref().filter(|problem| elapsed(problem.since, agent.now) >= OUTAGE_TIME)?;
-    let changed = check.changed_siblings();
-    let finding = if problem.message.contains(GIVES_NO_ANSWER) {
-        format!("users get {}, which does not answer its tests", rollout.candidate.name())
-    } else if problem.message.contains(NEITHER_ANSWERS) && !changed.is_empty() {
-        format!("{NEITHER_ANSWERS}, and the release has also changed {}", some_of(changed))
-    } else {
+    if elapsed(progress.problem.as_ref()?.since, agent.now) < OUTAGE_TIME {
         return None;
+    }
+    let changed = check.changed_siblings();
+    let finding = match state.pods.timers.app_error? {
+        MeasurementError::NoAnswer => {
+            format!("users get {}, which does not answer its tests", rollout.candidate.name())
+        }
+        MeasurementError::NeitherAnswers if !changed.is_empty() => {
+            format!("neither version answers, and the release has also changed {}", some_of(changed))
+        }
+        MeasurementError::NeitherAnswers | MeasurementError::NoData | MeasurementError::Unavailable => return None,
     };
     let mut sentences = vec![finding, MAY_BE_OUTAGE.to_owned()];
     if let Some(record) = state.followed.as_ref().filter(|record| !record.is_reverted()) {
@@ -143,7 +150,7 @@ fn failure(check: &ReleaseCheck, why: &str) -> String {
     } else if !changed.is_empty() {
         sentences.push(format!("it has changed {changed}"));
     }
-    if why.contains(GIVES_NO_ANSWER) {
+    if check.test.error == Some(MeasurementError::NoAnswer) {
         sentences.push(MAY_BE_OUTAGE.to_owned());
     }
     if let Some(advice) = revert_advice(&Vec::from_iter(&check.evidence.suspects)) {

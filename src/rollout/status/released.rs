@@ -12,17 +12,17 @@ use crate::api::workload::referenced_kind;
 use crate::object::Object;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployed::{DeployUpdate, ReleaseId, VersionOrigin};
-use crate::rollout::input::measurement::NEITHER_ANSWERS;
 use crate::rollout::input::pod::PodState;
 use crate::rollout::rules::floating_tags::awaits_pull;
 use crate::rollout::rules::holds::wait_for_correction;
 use crate::rollout::rules::outcome::Transition;
 use crate::rollout::rules::pods::missing;
 use crate::rollout::rules::restarts;
-use crate::rollout::rules::stable_tests::is_message_pending;
+use crate::rollout::rules::running::is_message_pending;
 use crate::rollout::rules::waiting::WaitReason;
 use crate::rollout::state::active::Phase;
 use crate::rollout::state::candidates::RejectedCandidate;
+use crate::rollout::state::measurement_error::MeasurementError;
 use crate::rollout::state::recorded::RolloutState;
 use crate::workload::AgentSide;
 
@@ -174,8 +174,9 @@ pub(super) fn of_rejection(
 /// Whether the candidate is kept, or serves in place of stable and gives no answer either.
 fn has_failed_beside_broken_stable(waiting: &WaitReason, state: &RolloutState) -> bool {
     match waiting {
-        WaitReason::CannotMeasure { message, .. } => {
-            state.pods.running.stand_in.is_some() && message.contains(NEITHER_ANSWERS)
+        WaitReason::CannotMeasure { .. } => {
+            state.pods.running.stand_in.is_some()
+                && state.pods.timers.app_error == Some(MeasurementError::NeitherAnswers)
         }
         other => matches!(other, WaitReason::FailureKept(_)),
     }

@@ -105,7 +105,7 @@ impl Rehearsal {
         let attempts = stream::iter(cases).map(async |case| {
             let mut case = case.clone();
             case.turns = case.turns.into_iter().map(TestTurn::searching_calls).collect();
-            runner.run(&format!("init-{}", Uuid::new_v4()), &case, &log).await
+            runner.run(&format!("init-{}", Uuid::new_v4()), &case, &log).await.map_err(String::from)
         });
         let mut attempts = attempts.buffered(CONCURRENCY).enumerate();
         let mut missed = Vec::new();

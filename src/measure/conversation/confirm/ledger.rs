@@ -14,15 +14,17 @@ use crate::api::waiver::MAX_WAIVED_CASES;
 use crate::ids::MetricValue;
 use crate::measure::Observation;
 use crate::measure::conversation::batch::MAX_WARNINGS;
-use crate::measure::conversation::case_error::NEITHER_ANSWERS;
+use crate::measure::conversation::case_error::{CaseError, NEITHER_ANSWERS};
 use crate::measure::conversation::runner::failure_name;
 use crate::measure::conversation::unclear_text::EMPTY_ANSWER;
 use crate::measure::conversation::{
     CASES_PER_REFUSAL, CaseResult, FailedAnswers, JudgedPair, MISSES_IF_DOWN, MissingEvidence,
 };
-use crate::rollout::input::measurement::{GIVES_NO_ANSWER, MeasuredDetails, MeasuredValue};
+use crate::measure::no_value::NoValue;
+use crate::rollout::input::measurement::{MeasuredDetails, MeasuredValue};
 use crate::rollout::state::cases::TestedCases;
 use crate::rollout::state::confirmation::{Confirmation, ConfirmedCase};
+use crate::rollout::state::measurement_error::MeasurementError;
 use crate::rollout::state::measurements::MAX_FAILED_CASES;
 use crate::text::{counted, inert};
 
@@ -155,7 +157,7 @@ impl TryLedger {
 
     /// Checks after a try of the case `number` that the versions still answer. In an outage, each
     /// remaining case would fail on both, and hide a broken one.
-    pub(super) fn check_outage(&mut self, number: usize) -> Result<(), String> {
+    pub(super) fn check_outage(&mut self, number: usize) -> Result<(), NoValue> {
         let Some(record) = self.records.get_mut(&number) else { return Ok(()) };
         let silent_tries = record.silent_tries();
         if silent_tries == 0 {
@@ -164,10 +166,13 @@ impl TryLedger {
         let own = &self.last_miss_of_candidate;
         let other = stable_error(self.last_error_of_stable.as_deref());
         let why = match self.stable {
-            StableRole::Compared if own.ends_with(other) => format!("{NEITHER_ANSWERS}: {other}"),
-            StableRole::Compared => format!("{NEITHER_ANSWERS}; candidate: {own}; stable: {other}"),
-            StableRole::Missing if self.earlier.is_some() => format!("{GIVES_NO_ANSWER} ({})", without_prefix(own)),
-            StableRole::Down | StableRole::Missing => own.clone(),
+            StableRole::Compared if own.ends_with(other) => CaseError::neither_answers(other).into(),
+            StableRole::Compared => NoValue::new(
+                MeasurementError::NeitherAnswers,
+                format!("{NEITHER_ANSWERS}; candidate: {own}; stable: {other}"),
+            ),
+            StableRole::Missing if self.earlier.is_some() => no_answer(own),
+            StableRole::Down | StableRole::Missing => own.clone().into(),
         };
         if self.stable == StableRole::Compared && !record.is_silent() && silent_tries > MAX_SILENT {
             record.tries.truncate(record.tries.len() - silent_tries);
@@ -266,15 +271,14 @@ impl TryLedger {
             self.numbers_where(|record| record.may_repeat && self.finding(record) == CaseFinding::Unanswered);
         if let Some(case) = unanswered.first().and_then(|number| self.case(*number)) {
             self.outdated = unanswered;
-            let why = without_prefix(case.failure.as_deref().unwrap_or_default());
-            return Err(ConfirmError::Other(format!("case {:?}: {GIVES_NO_ANSWER} ({why})", case.name)));
+            return Err(no_answer(case.failure.as_deref().unwrap_or_default()).in_case(&case.name).into());
         }
         if !self.lacks_evidence() {
             return Ok(());
         }
         let failing = self.numbers_with(CaseFinding::FailingOnBoth);
         self.doubted = failing.iter().copied().filter(|number| self.records[number].may_repeat).collect();
-        Err(ConfirmError::Other(format!(
+        Err(ConfirmError::from(format!(
             "too few cases can tell the versions apart, because both fail {} of {}; correct the tests, or wait for \
              the agent's model to recover; {}",
             failing.len(),
@@ -288,7 +292,7 @@ impl TryLedger {
         self.outdated.extend(self.judged.iter().filter(|(_, pair)| missing.outdates(pair)).map(|(number, _)| number));
         match missing {
             MissingEvidence::StableDown { .. } => ConfirmError::StableDown(missing.to_string()),
-            _ => ConfirmError::Other(missing.to_string()),
+            _ => ConfirmError::Other(missing.into()),
         }
     }
 
@@ -411,6 +415,10 @@ impl TryLedger {
 
 fn stable_error(last: Option<&str>) -> &str {
     last.unwrap_or(EMPTY_ANSWER)
+}
+
+fn no_answer(miss: &str) -> NoValue {
+    NoValue::new(MeasurementError::NoAnswer, format!("the app gives no answer ({})", without_prefix(miss)))
 }
 
 fn without_prefix(miss: &str) -> &str {

@@ -27,6 +27,7 @@ use super::{
 };
 use crate::api::VerdictRule;
 use crate::api::analysis::conversation::TestCase;
+use crate::measure::no_value::NoValue;
 use crate::measure::{Observation, Places};
 use crate::rollout::state::pairwise::PairwiseResult;
 use crate::text::inert;
@@ -43,13 +44,13 @@ pub(crate) type CaseObserver<'a> = &'a (dyn Fn(usize, CaseResult, bool) + Sync);
 pub(crate) enum ConfirmError {
     #[error("{0}")]
     StableDown(String),
-    #[error("{0}")]
-    Other(String),
+    #[error(transparent)]
+    Other(#[from] NoValue),
 }
 
 impl From<String> for ConfirmError {
     fn from(why: String) -> Self {
-        Self::Other(why)
+        Self::Other(why.into())
     }
 }
 
@@ -125,7 +126,10 @@ impl ConfirmedRun<'_> {
     }
 
     /// Runs the first tries that the judge compares.
-    async fn compare(&self, task: PairwiseTask<'_>) -> Result<Result<Option<PairwiseResult>, MissingEvidence>, String> {
+    async fn compare(
+        &self,
+        task: PairwiseTask<'_>,
+    ) -> Result<Result<Option<PairwiseResult>, MissingEvidence>, NoValue> {
         let rounds = CaseRounds::new(&Vec::from_iter(self.cases), task.settings.verdict, self.seed);
         loop {
             let pairs = self.ledger().pairs();
@@ -140,9 +144,9 @@ impl ConfirmedRun<'_> {
     }
 
     /// Runs `work` within the limits on concurrency. After an error, it starts no more.
-    async fn for_each<F>(&self, numbers: Vec<usize>, work: impl Fn(usize) -> F) -> Result<(), String>
+    async fn for_each<F>(&self, numbers: Vec<usize>, work: impl Fn(usize) -> F) -> Result<(), NoValue>
     where
-        F: Future<Output = Result<(), String>>,
+        F: Future<Output = Result<(), NoValue>>,
     {
         let first_error = &Mutex::new(None);
         let work = &work;
@@ -158,13 +162,13 @@ impl ConfirmedRun<'_> {
         first_error.lock().take().map_or(Ok(()), Err)
     }
 
-    async fn try_case(&self, number: usize, comparison: Comparison<'_>) -> Result<(), String> {
+    async fn try_case(&self, number: usize, comparison: Comparison<'_>) -> Result<(), NoValue> {
         let case = &self.cases[number];
         let tried = self.try_once(number, case, comparison).await;
-        tried.map_err(|why| format!("case {:?}: {why}", case.name))
+        tried.map_err(|error| error.in_case(&case.name))
     }
 
-    async fn try_once(&self, number: usize, case: &TestCase, comparison: Comparison<'_>) -> Result<(), String> {
+    async fn try_once(&self, number: usize, case: &TestCase, comparison: Comparison<'_>) -> Result<(), NoValue> {
         let log = &self.finished.log;
         let serial = self.ledger().serial(number);
         let id = format!("{}-{number}-{serial}", self.id);
@@ -184,7 +188,7 @@ impl ConfirmedRun<'_> {
             && result.candidate.failure.is_some()
             && case.may_repeat()
         {
-            return Err(format!("stable: {why}"));
+            return Err(format!("stable: {why}").into());
         }
         let stable = result.stable.as_ref().zip(of_stable);
         let tried = CaseTry {

@@ -7,14 +7,15 @@ use crate::api::analysis::verdict::comparison::{ComparedSamples, PairCounts};
 use crate::api::analysis::verdict::{DRAWS, Samples};
 use crate::measure::conversation::batch::draw;
 use crate::measure::conversation::{CaseRunner, Comparison};
+use crate::measure::no_value::NoValue;
 use crate::rollout::input::measurement::MeasuredDetails;
 
 impl ConfirmedRun<'_> {
     /// Draws cases until the `rule` decides, and writes the samples to `details`.
-    pub(super) async fn sample(&self, rule: &VerdictRule, details: &mut MeasuredDetails) -> Result<(), String> {
+    pub(super) async fn sample(&self, rule: &VerdictRule, details: &mut MeasuredDetails) -> Result<(), NoValue> {
         let drawable = Vec::from_iter(self.ledger().drawable());
         if drawable.is_empty() {
-            return Err("`verdict` needs a case that may be repeated, and that a version passes".to_owned());
+            return Err("`verdict` needs a case that may be repeated, and that a version passes".to_owned().into());
         }
         let comparison = match (self.runner.stable, &rule.comparison) {
             (None, _) => Comparison::None,
@@ -45,11 +46,11 @@ impl ConfirmedRun<'_> {
         }
     }
 
-    async fn draw_one(&self, number: usize, drawable: &[usize], comparison: Comparison<'_>) -> Result<(), String> {
+    async fn draw_one(&self, number: usize, drawable: &[usize], comparison: Comparison<'_>) -> Result<(), NoValue> {
         let case = &self.cases[*draw(drawable, &format!("{}-{number}", self.seed))];
         let runner = CaseRunner { comparison, ..self.runner };
         let result = runner.run(&format!("{}-sample-{number}", self.id), case, &self.finished.log).await;
-        let result = result.map_err(|why| format!("case {:?}: {why}", case.name))?;
+        let result = result.map_err(|error| error.in_case(&case.name))?;
         self.ledger().samples.insert(number, PairCounts::of_case(result.passes()));
         Ok(())
     }

@@ -84,6 +84,18 @@ fn a_case_that_the_last_good_version_fails_blames_no_release_until_it_has_passed
 }
 
 #[test]
+fn edited_tests_run_again_after_an_outage_so_that_an_old_failure_blames_no_release() {
+    let mut app = AppTest::in_place("Deployment");
+    *app.vendor.lock() = "down";
+    app.test.push_files(&[(TESTS, tests_for(&["rude", "vague", "stale"]))]);
+    app.assert(Healthy, "True", "");
+    *app.vendor.lock() = "stale";
+    app.test.run_for(300);
+    app.release("1.0", "2.0", 30);
+    app.assert(Healthy, "True", "");
+}
+
+#[test]
 fn pods_that_have_not_read_a_config_map_get_no_verdict() {
     let mut app = AppTest::in_place("StatefulSet");
     let advice = "ConfigMap prompt; run `kubectl -n prod rollout restart statefulset/agent`";

@@ -101,6 +101,46 @@ fn a_deployed_commit_that_changes_no_pod_is_tested_and_cleared_if_the_app_recove
     app.test.assert_result(&commit, "Live(");
 }
 
+#[test]
+fn a_restart_with_canaries_gets_one_message_and_not_all_tests() {
+    let mut app = AppTest::followed();
+    for _ in 0..2 {
+        app.restart(120);
+        app.assert(Healthy, "True", "");
+        assert_eq!(app.take_messages(), 1);
+    }
+}
+
+#[test]
+fn a_rollback_and_its_revert_test_stable_once() {
+    let mut app = AppTest::followed();
+    let good = app.test.in_git(APP);
+    app.test.add_pod_fault("typo", json!({"waits": "ImagePullBackOff"}));
+    app.release("1.0 # by", "typo # by", 400);
+    assert_eq!(app.test.in_git(APP), good);
+    assert!(app.take_messages() >= 3);
+    app.deploy(60);
+    app.assert(Healthy, "True", "");
+    assert_eq!(app.take_messages(), 0);
+}
+
+#[test]
+fn an_unreadable_worker_holds_the_check_and_no_rollback() {
+    let mut app = AppTest::followed();
+    let good = app.test.in_git(APP);
+    app.test.cluster.inject_faults(Box::new(|call| match call.key.name.as_str() {
+        "worker" if call.verb == Verb::Get => {
+            ClusterFault::FailBefore(ClusterError::Invalid { key: call.key.clone(), why: "broken".into() })
+        }
+        _ => ClusterFault::None,
+    }));
+    app.release("1.0 # by", "rude # by", 120);
+    assert_eq!((app.test.in_git(APP), app.test.pods_of("agent-canary").as_str()), (good, "none"));
+    app.test.cluster.clear_faults();
+    app.deploy(60);
+    app.assert(Healthy, "True", "");
+}
+
 /// Together, these states have each field of a release check.
 pub(super) fn with_each_record() -> [AgentTest; 4] {
     let mut failing = AppTest::in_place("Deployment");

@@ -22,7 +22,7 @@ use crate::rollout::facts::Fact;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::rules::outcome::StepOutcome;
 use crate::rollout::rules::pods::registration;
-use crate::rollout::rules::release_check::readiness;
+use crate::rollout::rules::running::readiness;
 use crate::rollout::rules::step_selection::StepSelection;
 use crate::rollout::rules::waiting::WaitReason;
 use crate::rollout::rules::{isolation, replicas};

@@ -39,6 +39,14 @@ pub(crate) enum Readiness {
 
 /// The worst state of all workloads.
 pub(crate) fn of_app(agent: &AgentContext<'_>, check: &ReleaseCheck) -> Readiness {
+    if let Some(why) = &agent.world.app_error {
+        let what = format!("the API server to return the workloads of the app ({why})");
+        return if agent.now < after(check.since, agent.progress_deadline()) {
+            waiting(agent, what)
+        } else {
+            Readiness::Blocked(format!("cannot read the workloads of the app: {why}"))
+        };
+    }
     of_siblings(agent, check).fold(of_own(agent, check), Readiness::max)
 }
 
@@ -90,7 +98,7 @@ pub(super) fn of_siblings(agent: &AgentContext<'_>, check: &ReleaseCheck) -> imp
         let recorded = check.release.siblings.get(&sibling.name());
         let Some(recorded) = recorded.filter(|recorded| recorded.template == template_digest(&sibling.object)) else {
             // The next record has this change. A tool that fails halfway must not hold the rollout.
-            return super::is_observable(agent, &agent.state).then(|| waiting(agent, update_of(sibling)));
+            return super::release::is_observable(agent, &agent.state).then(|| waiting(agent, update_of(sibling)));
         };
         let change = recorded.change?;
         Some(match sibling.progress(agent.now) {

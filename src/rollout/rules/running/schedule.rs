@@ -1,9 +1,10 @@
 //! Decides when the running version is tested. It does not know which workload has the pods.
 //!
+//! A check runs for each [`CheckCause`], one at a time, and ever more rarely until it passes. The
+//! test message is cheap, and has its own times:
+//!
 //! | When | Serin sends |
 //! |---|---|
-//! | the version became stable without a rollout | all test conversations, ever more rarely, until they pass |
-//! | a rollback has ended | the same for the cases with `confirm` |
 //! | a candidate has a ready pod, or cannot start | one message |
 //! | the pods have been restarted, or the candidate has failed | one message |
 //! | only the candidate has answered a case | one message, and that case three times |
@@ -17,7 +18,8 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::api::duration::{after, elapsed};
 use crate::rollout::rules::measuring::RETRY;
-use crate::rollout::state::first_test::FirstTest;
+use crate::rollout::rules::outcome::Transition;
+use crate::rollout::state::check::{CheckCause, CheckRecord};
 use crate::rollout::state::stable_check::{StableCheck, StableFinding};
 
 const INTERVAL: SignedDuration = SignedDuration::from_mins(1);
@@ -30,14 +32,15 @@ const START_OF_WAIT: SignedDuration = SignedDuration::from_hours(1);
 /// Longer than a dropped connection, and short enough to end an outage within 30 seconds.
 const CONFIRMATION_DELAY: SignedDuration = SignedDuration::from_secs(5);
 
-/// The wait between first tests doubles up to this, because each attempt costs money.
+/// A tool applies the objects of a release one after another.
+const QUIET_TIME: SignedDuration = SignedDuration::from_secs(2);
+
+/// The wait between the attempts of a check doubles up to this, because each one costs money.
 const LONGEST_WAIT: SignedDuration = SignedDuration::from_hours(24);
 
 /// The pods of the running version.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct TestedPods {
-    /// Whether all of them are available, and have this version.
-    pub(super) are_complete: bool,
     /// Whether a missed answer would say something about the version, and not about a late pod.
     pub(super) are_settled: bool,
     pub(super) were_restarted: bool,
@@ -57,16 +60,16 @@ pub(super) enum NextVersion {
     Waiting,
 }
 
-/// A test of the running version, with its last result.
+/// What calls for a test message.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum RunningTest<'a> {
-    /// All test conversations. `inputs` is the current value of [`FirstTest::inputs`].
-    First { last: &'a FirstTest, inputs: Option<&'a str> },
-    /// One message. `occasion` is the current value of [`StableCheck::occasion`].
-    Message { last: Option<&'a StableCheck>, occasion: &'a str, next_version: NextVersion },
+pub(super) struct MessageOccasion<'a> {
+    pub(super) last: Option<&'a StableCheck>,
+    /// The current value of [`StableCheck::occasion`].
+    pub(super) occasion: &'a str,
+    pub(super) next_version: NextVersion,
 }
 
-/// When a test runs.
+/// When the test message is sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum TestTime {
     /// Nothing calls for the test, and its last result no longer matters.
@@ -81,33 +84,54 @@ pub(super) enum TestTime {
     Done,
 }
 
-/// Decides when a `test` runs on these `pods`.
-pub(super) fn schedule(test: RunningTest<'_>, pods: TestedPods, now: Timestamp) -> TestTime {
-    // If the clock was set back, the test is due.
-    let later = |last: Timestamp, wait| if last > now { now } else { after(last, wait) };
-    match test {
-        RunningTest::First { last, .. } if last.result.is_final() => TestTime::Done,
-        RunningTest::First { .. } if !pods.are_complete => TestTime::Deferred,
-        RunningTest::First { last, inputs } if last.attempts == 0 || inputs != Some(&last.inputs) => TestTime::Due(now),
+/// Which of the `open` checks runs. They would all send the same conversations to the same pods.
+pub(super) fn first_of(open: &[CheckCause]) -> Option<CheckCause> {
+    open.iter().copied().min_by_key(|cause| match cause {
+        // It has all cases, and the release check takes over its result.
+        CheckCause::FirstVersion => 0,
+        // It has the cases of the check after a rollback, and knows which of them used to pass.
+        CheckCause::Release => 1,
+        CheckCause::Rollback => 2,
+        // It cannot fail, so it must not delay a check that can.
+        CheckCause::TestsEdited => 3,
+    })
+}
+
+/// When the next attempt of a check is due.
+pub(super) fn check_time(cause: CheckCause, record: &CheckRecord, now: Timestamp) -> Timestamp {
+    match record.attempts {
+        0 if cause == CheckCause::Release => later(record.at, QUIET_TIME, now),
+        0 => now,
         // In a rebuilt namespace, a backend may start later than the app.
-        RunningTest::First { last, .. } => {
-            let wait = RETRY.saturating_mul(2_i32.saturating_pow(last.attempts - 1));
-            TestTime::Repeats(later(last.at, wait.min(LONGEST_WAIT)))
-        }
-        RunningTest::Message { last, occasion, next_version } => {
-            let is_at_rest = next_version == NextVersion::None && !last.is_some_and(StableCheck::has_missed);
-            match last.filter(|last| last.occasion == occasion) {
-                _ if is_at_rest && !pods.were_restarted => TestTime::NotNeeded,
-                _ if !pods.are_settled => TestTime::Deferred,
-                None => TestTime::Due(now),
-                Some(_) if is_at_rest => TestTime::Done,
-                Some(last) if last.finding == StableFinding::Missed => {
-                    TestTime::Due(later(last.at, CONFIRMATION_DELAY))
-                }
-                Some(last) => TestTime::Repeats(later(last.at, interval(last, next_version))),
-            }
-        }
+        attempts => later(record.at, RETRY.saturating_mul(2_i32.saturating_pow(attempts - 1)).min(LONGEST_WAIT), now),
     }
+}
+
+/// Decides when the test message is sent to these `pods`.
+pub(super) fn message_time(message: MessageOccasion<'_>, pods: TestedPods, now: Timestamp) -> TestTime {
+    let MessageOccasion { last, occasion, next_version } = message;
+    let is_at_rest = next_version == NextVersion::None && !last.is_some_and(StableCheck::has_missed);
+    match last.filter(|last| last.occasion == occasion) {
+        _ if is_at_rest && !pods.were_restarted => TestTime::NotNeeded,
+        _ if !pods.are_settled => TestTime::Deferred,
+        None => TestTime::Due(now),
+        Some(_) if is_at_rest => TestTime::Done,
+        Some(last) if last.finding == StableFinding::Missed => TestTime::Due(later(last.at, CONFIRMATION_DELAY, now)),
+        Some(last) => TestTime::Repeats(later(last.at, interval(last, next_version), now)),
+    }
+}
+
+/// Whether a test that is due `at` runs now. If it runs later, this schedules the evaluation.
+pub(super) fn has_come(at: Timestamp, now: Timestamp, next: &mut Transition) -> bool {
+    if at > now {
+        next.wake_by(at);
+    }
+    at <= now
+}
+
+/// If the clock was set back, the test is due.
+fn later(last: Timestamp, wait: SignedDuration, now: Timestamp) -> Timestamp {
+    if last > now { now } else { after(last, wait) }
 }
 
 fn interval(last: &StableCheck, next_version: NextVersion) -> SignedDuration {
@@ -127,10 +151,9 @@ fn interval(last: &StableCheck, next_version: NextVersion) -> SignedDuration {
 mod tests {
     use super::*;
     use crate::ids::Digest;
-    use crate::rollout::state::first_test::FirstTestResult;
 
     const NOW: Timestamp = Timestamp::UNIX_EPOCH;
-    const READY: TestedPods = TestedPods { are_complete: true, are_settled: true, were_restarted: false };
+    const READY: TestedPods = TestedPods { are_settled: true, were_restarted: false };
 
     fn in_seconds(seconds: i64) -> Timestamp {
         after(NOW, SignedDuration::from_secs(seconds))
@@ -158,21 +181,35 @@ mod tests {
                 finding,
                 suspect: None,
             };
-            let test = RunningTest::Message { last: Some(&last), occasion, next_version };
-            assert_eq!(schedule(test, pods, NOW), expected, "{test:?}");
+            let test = MessageOccasion { last: Some(&last), occasion, next_version };
+            assert_eq!(message_time(test, pods, NOW), expected, "{test:?}");
         }
     }
 
     #[test]
-    fn a_failed_first_test_backs_off_to_a_day_until_its_inputs_change() {
-        for (attempts, inputs, expected) in [
-            (2, "same", TestTime::Repeats(in_seconds(60))),
-            (99, "same", TestTime::Repeats(in_seconds(86_400))),
-            (99, "new", TestTime::Due(NOW)),
+    fn a_check_backs_off_to_a_day() {
+        for (cause, attempts, seconds) in [
+            (CheckCause::FirstVersion, 0, 0),
+            (CheckCause::Release, 0, 2),
+            (CheckCause::TestsEdited, 1, 30),
+            (CheckCause::Rollback, 2, 60),
+            (CheckCause::FirstVersion, 99, 86_400),
         ] {
-            let result = FirstTestResult::Failed(String::new());
-            let last = FirstTest { version: Digest::new("1"), inputs: "same".into(), attempts, at: NOW, result };
-            assert_eq!(schedule(RunningTest::First { last: &last, inputs: Some(inputs) }, READY, NOW), expected);
+            let record = CheckRecord { attempts, ..CheckRecord::new(&Digest::new("1"), NOW) };
+            assert_eq!(check_time(cause, &record, NOW), in_seconds(seconds), "{cause:?} {attempts}");
+        }
+    }
+
+    #[test]
+    fn only_one_check_runs_at_a_time() {
+        use CheckCause::{FirstVersion, Release, Rollback, TestsEdited};
+        for (open, expected) in [
+            (&[][..], None),
+            (&[Release, FirstVersion], Some(FirstVersion)),
+            (&[Rollback, Release], Some(Release)),
+            (&[TestsEdited, Rollback], Some(Rollback)),
+        ] {
+            assert_eq!(first_of(open), expected);
         }
     }
 }

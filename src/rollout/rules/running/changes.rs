@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::testing;
+use super::check::CheckTests;
 use crate::api::siblings::template_digest;
 use crate::api::version::content::digest_of;
 use crate::api::workload::{RestartMarkers, images_of};
@@ -13,7 +13,7 @@ use crate::rollout::input::app::{AppWorkload, AppWorkloads};
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::pod::time;
 use crate::rollout::state::active::{ActiveRollout, Phase};
-use crate::rollout::state::first_test::FirstTestResult;
+use crate::rollout::state::check::{CheckCause, CheckRecord};
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::release_check::{
     ObservedConfigMap, ObservedRelease, ObservedSibling, ReleaseCheck, SiblingChange,
@@ -46,18 +46,18 @@ pub(super) fn observe(agent: &AgentContext<'_>, app: &AppWorkloads, state: &Roll
     let version = &agent.candidate.as_ref().unwrap_or(&agent.stable).digest;
     if check.test.version != *version || differs(before, &release) {
         check.since = agent.now;
-        check.test.version = version.clone();
-        check.test.attempts = 0;
-        check.test.result = FirstTestResult::Pending;
+        check.test = CheckRecord { inputs: check.test.inputs.clone(), ..CheckRecord::new(version, agent.now) };
+        check.edited_tests = None;
         check.evidence.is_rollout_outdated |= state.active.as_ref().is_some_and(has_begun_tests);
     }
     check.release = release;
 
     // A rollout reads edited tests by itself. For a rejected version, they are a change too.
     if agent.candidate.is_some()
-        && let Some(inputs) = testing::current_inputs(agent).filter(|inputs| *inputs != check.test.inputs)
+        && let Ok(tests) = CheckTests::find(agent)
+        && check.test.inputs != tests.inputs(CheckCause::TestsEdited)
     {
-        check.test.inputs = inputs;
+        check.test.inputs = tests.inputs(CheckCause::TestsEdited);
         if agent.state.active.is_none() {
             check.since = agent.now;
         }
