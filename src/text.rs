@@ -122,6 +122,12 @@ pub(crate) fn some_of<T: Display>(all: impl IntoIterator<Item = T>) -> String {
     }
 }
 
+/// Quotes a word of a command that people copy into a shell.
+pub(crate) fn shell_word(word: &str) -> String {
+    let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-_./:=%".contains(letter);
+    if word.chars().all(is_plain) { word.to_owned() } else { format!("'{}'", word.replace('\'', "'\\''")) }
+}
+
 /// Whether the name of an image or of a key is that of a common database or queue.
 pub(crate) fn names_data_store(name: &str) -> bool {
     const STARTS: &str = "chroma clickhouse elasticsearch etcd kafka mariadb minio mongo mysql pgvector postgres \

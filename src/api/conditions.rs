@@ -3,7 +3,7 @@
 
 use std::fmt;
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 /// The type of a condition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
@@ -178,5 +178,55 @@ impl Reason {
 impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Debug::fmt(self, f)
+    }
+}
+
+/// The health of an agent, from good to bad. The words are those of Argo CD and Argo Rollouts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub enum AgentHealth {
+    /// The agent runs as git says, with all its pods, and no rollout is in progress.
+    Healthy,
+    /// Pods start, or a rollout is in progress.
+    Progressing,
+    /// The agent is suspended, or its rollout is at a `pause` with the candidate's pods available.
+    Paused,
+    /// Something has failed, and a person should look.
+    Degraded,
+    /// The manifest, or that of the PromptPack, is invalid or was refused, so it is not applied.
+    Invalid,
+}
+
+impl fmt::Display for AgentHealth {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Debug::fmt(self, f)
+    }
+}
+
+impl AgentHealth {
+    /// What a condition says about the health. `None`: a later version of Serin or another
+    /// controller has written that name.
+    pub(crate) fn of_condition(kind: Option<ConditionType>, reason: Option<Reason>, is_false: bool) -> Self {
+        match (kind, reason) {
+            (Some(ConditionType::Suspended), _) => Self::Paused,
+            // They sum up other conditions, and are no problems of their own.
+            (Some(ConditionType::Reconciling | ConditionType::Stalled | ConditionType::Released), _) => Self::Healthy,
+            // The agent runs, and the user may already have created the missing objects.
+            (Some(ConditionType::Supported), _) => Self::Healthy,
+            // Requests succeed and rollouts go on, with approximate weights.
+            (Some(ConditionType::TrafficRouting), Some(Reason::NotEnforced)) => Self::Healthy,
+            // The version in git is not promoted. `RolloutActive` says whether that needs a
+            // person.
+            (Some(ConditionType::Synced), Some(Reason::NotPromoted)) => Self::Healthy,
+            (Some(ConditionType::Synced), _) | (_, Some(Reason::InvalidSpec)) => Self::Invalid,
+            (Some(ConditionType::RolloutActive), Some(reason)) if reason.stops_rollout() => Self::Degraded,
+            (Some(ConditionType::RolloutActive), _) => Self::Healthy,
+            (_, Some(Reason::RuntimeNotReady | Reason::PodsNotReady)) => Self::Progressing,
+            _ if is_false => Self::Degraded,
+            _ => Self::Healthy,
+        }
+    }
+
+    pub(crate) fn is_problem(self) -> bool {
+        !matches!(self, Self::Healthy | Self::Paused)
     }
 }

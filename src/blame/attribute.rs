@@ -67,7 +67,7 @@ pub(crate) struct FailedApp {
     /// Why the failure does not justify a revert, whatever the edits are.
     pub(crate) doubt: Option<String>,
     /// Whether its tests have included the other workloads, so that their edits must not stay.
-    pub(crate) is_in_place: bool,
+    pub(crate) is_only_proposed: bool,
     /// Whether a checksum shows that a Secret has changed too.
     has_other_secrets: bool,
 }
@@ -86,7 +86,7 @@ impl FailedApp {
             objects,
             held: None,
             doubt: None,
-            is_in_place: false,
+            is_only_proposed: false,
             elsewhere: Vec::new(),
             chart_tests: BTreeSet::new(),
             has_other_secrets: failed.has_other_secrets(stable),
@@ -116,7 +116,7 @@ impl GuiltyCommits {
                     .breaks_references(&outside)
                     .or_else(|| revert.releases_dependents(app, &outside))
                     .or_else(|| restores_removed_name(&revert.files, &app.elsewhere));
-                if harm.is_none() && app.doubt.is_none() && !app.is_in_place {
+                if harm.is_none() && app.doubt.is_none() && !app.is_only_proposed {
                     return revert;
                 }
                 harm

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use crate::api::names::ABORT_ANNOTATION;
-use crate::api::workload::{VersionSource, is_in_place};
+use crate::api::workload::{RolloutMode, VersionSource};
 use crate::cli::commit;
 use crate::cli::commit::{
     AgentInGit, CommitArgs, CommitFlags, DuringFreeze, PlannedCommit, SteeringCommand, nothing_to_do,
@@ -120,7 +120,9 @@ fn no_candidate_hint(status: Option<&AgentStatus>, undo: &str) -> String {
         Some(AgentStatus { rollout: Some(rollout), phase: PhaseName::RollingBack, .. }) => {
             format!("the rollback of {} is in progress; `serin status` shows its traffic", rollout.candidate_version)
         }
-        Some(status) if status.is_in_place() => "to take a release back, revert its commit, and deploy that".to_owned(),
+        Some(status) if !status.mode().runs_pods() => {
+            "to take a release back, revert its commit, and deploy that".to_owned()
+        }
         Some(AgentStatus { rollout: None, last_outcome: Some(last), .. })
             if last.outcome == RolloutOutcome::RolledBack =>
         {
@@ -143,7 +145,7 @@ pub(super) fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
     };
     let candidate = agent.candidate()?;
     let effect = match (&agent.status, agent.rollout()) {
-        _ if is_in_place(&agent.manifest) => format!("{candidate} is rejected, and its tests end"),
+        _ if !RolloutMode::of(&agent.manifest).runs_pods() => format!("{candidate} is rejected, and its tests end"),
         (Ok(_), None) => format!("{candidate} is removed; it has no traffic now"),
         (_, rollout) => {
             let weight = rollout.map(|rollout| rollout.desired_weight);

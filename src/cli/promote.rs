@@ -1,6 +1,6 @@
 //! `serin promote`: the candidate becomes the stable version now.
 
-use crate::api::workload::is_in_place;
+use crate::api::workload::RolloutMode;
 use crate::api::{Pause, Step};
 use crate::cli::commit;
 use crate::cli::commit::{AgentInGit, CommitArgs, DuringFreeze, PlannedCommit, SteeringCommand, nothing_to_do};
@@ -53,7 +53,7 @@ impl PromoteArgs {
 
 pub(super) fn plan_after_tests(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
     let (key, candidate) = (&agent.key, promotable_candidate(agent)?);
-    if is_in_place(&agent.manifest) {
+    if !RolloutMode::of(&agent.manifest).runs_pods() {
         return Err(nothing_to_do(&format!("{key} runs in place, so users already get {candidate}")));
     }
     if test_steps(&commit::steps(&agent.with_settings())).is_empty() {

@@ -4,7 +4,7 @@ use crate::api::Version;
 use crate::api::names::ACCEPT_ANNOTATION;
 use crate::api::version::content::VersionContent;
 use crate::api::waiver::Waiver;
-use crate::api::workload::{VersionSource, is_in_place, referenced_kind};
+use crate::api::workload::{RolloutMode, VersionSource, referenced_kind};
 use crate::cli::commit;
 use crate::cli::commit::{AgentInGit, CommitArgs, DuringFreeze, PlannedCommit, SteeringCommand, nothing_to_do};
 use crate::cli::common::clone::{CloneDepth, not_ready};
@@ -14,7 +14,7 @@ use crate::decision::content::ContentReturn;
 use crate::ids::{AgentKey, RolloutId};
 use crate::object::Object;
 use crate::report::RolloutOutcome;
-use crate::rollout::state::candidates::{REJECTED, ROLLED_BACK, RejectedCandidate};
+use crate::rollout::state::candidates::RejectedCandidate;
 use crate::settings::{Environment, GivenSettings};
 use crate::text::{inert, one_line};
 
@@ -116,7 +116,7 @@ fn plan_after_revert(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
         || nothing_to_do(&format!("{key} is already retried in git, and starts when your tool deploys that")),
     )?;
     let undone = agent.revert.as_ref().map(|revert| revert.commit.clone());
-    let may_be_live = is_in_place(&agent.manifest) && undone.is_none();
+    let may_be_live = !RolloutMode::of(&agent.manifest).pushes_reverts() && undone.is_none();
     let when = if may_be_live { "if the workload still has it" } else { "once your tool has deployed it" };
     Ok(PlannedCommit {
         edit: if undone.is_some() { with_subject(edit, rejected) } else { edit },
@@ -215,7 +215,7 @@ fn retry_in_place(agent: &AgentInGit, candidate: &str) -> Result<ManualEdit, Fai
 fn notes(agent: &AgentInGit, retried: &Object, content: Option<VersionContent>) -> Vec<String> {
     let last = agent.status.as_ref().ok().and_then(|status| status.last_outcome.as_ref());
     let reason = last.and_then(|last| Some((last, last.reason.as_ref()?)));
-    let verb = if is_in_place(&agent.manifest) { REJECTED } else { ROLLED_BACK };
+    let verb = RolloutMode::of(&agent.manifest).rejection_verb();
     let note = reason.map(|(last, reason)| match is_other_version(agent, retried, content, &last.rollout) {
         false => format!("its last rollout was {verb}: {reason}"),
         true => format!(

@@ -244,7 +244,7 @@ impl FollowInput<'_> {
         let is_cut_off = running.iter().any(|deployment| workload.cuts_off(&deployment.spec()["template"]).is_some());
         let is_return = self.other_stable_version(joined).is_some()
             && self.state.is_proven(&joined.version, self.manifest.namespace());
-        maintains_stable(self.manifest) && !self.before.is_in_place && has_new_template && (is_cut_off || is_return)
+        maintains_stable(self.manifest) && self.before.mode.runs_pods() && has_new_template && (is_cut_off || is_return)
     }
 
     /// The rejection of the live version.
@@ -369,7 +369,7 @@ impl FollowInput<'_> {
             replaced,
             tests: self.tests.clone(),
             delivery: self.before.delivery.clone(),
-            is_in_place: self.before.is_in_place,
+            mode: self.before.mode,
             version: Some(version),
             changes: self.changes(),
             stable: self.stable_commits(),
@@ -380,7 +380,7 @@ impl FollowInput<'_> {
     /// place, that commit needs a revert if it is deployed again, so it must not count as good.
     fn stable_commits(&self) -> StableCommits {
         let mut stable = self.before.stable.clone();
-        if self.before.is_in_place {
+        if !self.before.mode.runs_pods() {
             stable.applied.take_if(|commit| self.before.rolled_back_version(commit).is_some());
         }
         stable

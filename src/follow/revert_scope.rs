@@ -59,7 +59,7 @@ impl RevertScope<'_> {
         let commits = some_of(choice.iter().map(|commit| commit.short()));
         let failed = Vec::from_iter(choice.iter().filter(|commit| self.has_failed_earlier(commit)));
         if failed.is_empty() || failed.len() == choice.len() {
-            return Some(format!("no test tells the commits {commits} apart, so choose which of them to revert"));
+            return Some(format!("any of the commits {commits} may be the cause, so choose which of them to revert"));
         }
         let failed = some_of(failed.iter().map(|commit| commit.short()));
         Some(format!(

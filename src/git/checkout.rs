@@ -332,6 +332,10 @@ impl Repository for Checkout {
         Ok(self.describe(commit))
     }
 
+    async fn expand_hash(&self, prefix: &str) -> Result<Option<CommitSha>, RepositoryError> {
+        Ok(self.lock_git().and_then(|git| commit::expand_hash(&git, prefix)))
+    }
+
     async fn contains(&self, tip: &CommitSha, commit: &CommitSha) -> Result<bool, RepositoryError> {
         let (Some(git), Some(tip), Some(commit)) = (self.lock_git(), objects::oid(tip), objects::oid(commit)) else {
             return Ok(false);

@@ -10,6 +10,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use jiff::Timestamp;
 
+use crate::api::workload::RolloutMode;
 use crate::git::SecretLocation;
 use crate::ids::{AgentKey, ClusterName, CommitSha, RolloutId};
 
@@ -69,8 +70,8 @@ pub(crate) struct Notification {
     pub(crate) name: Option<String>,
     /// For people, in the place of `detail`: the cause of a rejection, and how to overrule it.
     pub(crate) explanation: Vec<String>,
-    /// Whether users still get a version that has failed.
-    pub(crate) is_rejected_in_place: bool,
+    /// The mode in which the version has failed. In place, users still get it.
+    pub(crate) mode: RolloutMode,
     /// The rollout or the agent on the web page.
     pub(crate) url: Option<String>,
     pub(crate) at: Timestamp,

@@ -19,7 +19,7 @@ impl Notification {
             NotificationEvent::Started => format!("started the rollout of {candidate}"),
             NotificationEvent::Waiting => format!("{candidate} waits for a person"),
             NotificationEvent::Promoted => format!("promoted {candidate}"),
-            NotificationEvent::RolledBack if self.is_rejected_in_place => {
+            NotificationEvent::RolledBack if !self.mode.runs_pods() => {
                 format!("rejected {candidate}, which your workload keeps until you deploy a revert or a fix")
             }
             NotificationEvent::RolledBack => format!("rolled back {candidate}"),
@@ -101,7 +101,7 @@ mod tests {
             commit: None,
             detail: format!("[a](https://evil.example) {}", "&".repeat(5000)),
             name: None,
-            is_rejected_in_place: false,
+            mode: Default::default(),
             explanation: Vec::new(),
             url: None,
             at: jiff::Timestamp::UNIX_EPOCH,

@@ -383,6 +383,7 @@ impl Controller {
         self.metrics.problems.forget_sources();
         self.status.branches.start_over();
         self.status.applied.clear();
+        self.status.tools.clear();
         self.telling.start_over();
         self.sources.iter().for_each(|source| source.start_over());
     }

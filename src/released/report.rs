@@ -178,7 +178,7 @@ impl AgentView {
             health, next, pods, unready_pods, steps, decisions, has_history;
             metrics: self.metrics.iter().map(MetricHistory::to_successor).collect(),
             status: self.status.to_successor(), pause_ends_at: None, names: std::collections::BTreeMap::new(),
-            ready_pods: crate::rollout::state::release_check::ReadyPods::default()
+            ready_pods: crate::rollout::state::release_check::ReadyPods::default(), answers: Vec::new()
         });
         change(&mut view);
         *self = Self::of(&view);

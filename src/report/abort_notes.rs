@@ -15,14 +15,14 @@ pub(crate) fn abort_notes(status: &AgentStatus, describe: impl Fn(&CommitSha) ->
         [commit] if record.commit().is_none() => {
             format!("commit {commit} is only a suspect, so you decide whether to revert it")
         }
-        [commit] if record.is_in_place => format!("Serin prepares the revert of commit {commit}"),
+        [commit] if !record.mode.pushes_reverts() => format!("Serin prepares the revert of commit {commit}"),
         [commit] => format!("Serin reverts commit {commit}, or `serin status` says why it does not"),
         several => format!(
             "stable lacks several commits, so Serin reverts none; run `git revert` on the bad ones:\n    {}",
             several.join("\n    ")
         ),
     }];
-    if record.is_in_place {
+    if !record.mode.runs_pods() {
         notes.push("the abort moves no traffic; your workload keeps this release until you deploy a revert".to_owned());
     }
     if status.has_outage() {

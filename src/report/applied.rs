@@ -1,5 +1,7 @@
 //! Which commit of a source the statuses on the status branch are about.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use crate::api::preset::Preset;
@@ -8,6 +10,7 @@ use crate::manifest::rules::Rules;
 use crate::manifest::{BuildTool, ChartSettings, Recipe, SkipRule};
 use crate::object::Kind;
 use crate::report::FormatVersion;
+use crate::rollout::state::delivery::ToolProblem;
 
 /// The record of a source: `_sources/<name>.yaml` on the status branch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,6 +60,26 @@ pub(crate) struct SourceRecord {
     /// A later commit of which nothing is applied.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) refused: Option<RefusedCommit>,
+    /// The followed agents whose tools sync the branch by themselves, as `NAMESPACE/NAME`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) tools: BTreeMap<String, SyncRecord>,
+}
+
+/// Up to which commit the tool of a followed agent has synced the branch.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct SyncRecord {
+    /// The Application, Kustomization or HelmRelease.
+    pub(crate) tool: String,
+    /// The last commit that it has deployed, and whose effect the agent's status shows.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) commit: Option<CommitSha>,
+    /// The digest of the release at that commit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) release: Option<String>,
+    /// Why it has not deployed a later commit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) problem: Option<ToolProblem>,
 }
 
 impl SourceRecord {

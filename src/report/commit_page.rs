@@ -5,12 +5,13 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use crate::api::Step;
+use crate::api::workload::RolloutMode;
 use crate::git_host::status::{CommitState, CommitStatus};
 use crate::ids::{AgentKey, ClusterName, RolloutId};
 use crate::report::RolloutOutcome;
 use crate::report::history::RolloutHistory;
 use crate::rollout::state::RolloutResult;
-use crate::rollout::state::candidates::{CandidateVersion, REJECTED, ROLLED_BACK};
+use crate::rollout::state::candidates::CandidateVersion;
 use crate::rollout::state::cases::{FailedCase, QuotedAnswers};
 use crate::rollout::state::excerpt::MAX_QUOTED;
 use crate::rollout::state::pairwise::PairwiseResult;
@@ -89,7 +90,7 @@ impl RolloutLine {
 
     pub(crate) fn of_history(history: &RolloutHistory) -> Self {
         let RolloutHistory { agent, rollout, outcome, reason, .. } = history;
-        let verb = if history.in_place { REJECTED } else { ROLLED_BACK };
+        let verb = RolloutMode::from_stored(history.in_place).rejection_verb();
         Self::of_outcome(agent, rollout, history.name(), *outcome, reason.as_deref(), Some(history.cause()), verb)
     }
 
@@ -117,7 +118,7 @@ impl RolloutLine {
             Some(RolloutOutcome::Restarted),
             None,
             None,
-            ROLLED_BACK,
+            RolloutMode::Canary.rejection_verb(),
         )
     }
 

@@ -1,17 +1,16 @@
-//! What has become of one change of a commit, for `serin wait`.
+//! What has become of a change of Serin's own manifests, for `serin wait`.
 
 use serde_json::Value;
 
-use super::old_messages::revert_state;
-use super::release_check::with_release_check;
+use super::old::revert_state;
 use super::status::AgentCondition;
+use super::wait::{ChangeResult, WaitContext};
 use crate::api::Version;
 use crate::api::conditions::{ConditionType, Reason};
-use crate::api::deploy_tool::ProblemState;
 use crate::api::names::{AFTER_TESTS_ANNOTATION, PROMOTE_ANNOTATION, RESUME_ANNOTATION, RETRY_ANNOTATION};
 use crate::api::version::content::{ContentItem, VersionContent};
 use crate::api::version::{FIELDS, OnEdit, VersionField};
-use crate::api::workload::checks_release;
+use crate::api::workload::{RolloutMode, checks_release};
 use crate::ids::{CommitSha, RolloutId};
 use crate::object::{Object, ObjectKey};
 use crate::report::applied::SourceRecord;
@@ -19,38 +18,15 @@ use crate::report::history::RolloutHistory;
 use crate::report::status::AgentStatus;
 use crate::report::{AgentHealth, RolloutOutcome};
 use crate::rollout::PhaseName;
-use crate::rollout::state::candidates::{REJECTED, ROLLED_BACK, rollback_summary};
-use crate::rollout::state::delivery::ChangeState;
+use crate::rollout::rules::waiting::WaitCause;
+use crate::rollout::state::candidates::rollback_summary;
 use crate::rollout::state::followed::DeployRecord;
 use crate::rollout::status::BEING_DELETED;
 use crate::rollout::status::details::RevertState;
+use crate::rollout::status::verdict::Verdict;
 
-/// Where a change stands.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum ChangeResult {
-    Pending(String),
-    Live(String),
-    /// It was live, but stable has another version now.
-    WasLive(String),
-    /// A newer commit has changed the same fields before it was live.
-    Replaced,
-    /// It was rolled back or refused, or its agent is degraded.
-    Failed(String),
-    /// It has failed, but still runs. A promotion, a rollback or a passing test can follow.
-    Kept(String),
-    /// Its manifest is refused. New settings or permissions can end that without another commit.
-    NotApplied(String),
-}
-
-impl ChangeResult {
-    pub(crate) fn not_applied(why: &str) -> Self {
-        Self::NotApplied(format!("not applied: {why}"))
-    }
-
-    pub(crate) fn is_failure(&self) -> bool {
-        matches!(self, Self::Failed(_) | Self::Kept(_) | Self::NotApplied(_))
-    }
-}
+/// The text of a change about which there is no more to say.
+pub(crate) const LIVE: &str = "live";
 
 /// An object before and after a commit. `None`: it has no manifest.
 #[derive(Clone, Debug)]
@@ -73,6 +49,24 @@ pub(crate) struct LaterState<'a> {
 }
 
 impl LaterState<'_> {
+    /// The result for a `verdict`. If that is live, the text begins with `done`.
+    pub(crate) fn result_of(&self, verdict: &Verdict, done: Option<String>) -> ChangeResult {
+        let status = self.status.as_ref();
+        let has_test = done.is_some() || self.manifest.as_ref().is_some_and(checks_release);
+        let seen = WaitContext {
+            mode: status.map(AgentStatus::mode).unwrap_or_default(),
+            rollout: status.filter(|status| status.rollout.is_some()).map(|status| status.message.as_str()),
+            untested: (!has_test).then_some("nothing was tested, because the commit started no rollout"),
+        };
+        match (ChangeResult::of(verdict, &seen), done) {
+            (ChangeResult::Live(text), Some(done)) if done != LIVE => ChangeResult::Live(format!("{done}; {text}")),
+            (ChangeResult::WasLive(text), Some(done)) if done != LIVE => {
+                ChangeResult::WasLive(format!("{done}; {text}"))
+            }
+            (result, _) => result,
+        }
+    }
+
     pub(crate) fn first_promotion(&self) -> Option<&RolloutHistory> {
         self.rollouts
             .iter()
@@ -80,47 +74,16 @@ impl LaterState<'_> {
             .find(|history| history.outcome == Some(RolloutOutcome::Promoted))
     }
 
-    /// Whether stable has left the version of [`Self::first_promotion`], as after `helm rollback`.
-    pub(crate) fn has_moved_on(&self) -> bool {
-        let Some((promoted, status)) = self.first_promotion().zip(self.status.as_ref()) else { return false };
-        let stable = status.state.as_ref().and_then(|state| state.last_proven());
-        stable.is_some_and(|stable| promoted.rollout.is_of_other_than(&stable.digest(&status.agent.namespace)))
-    }
-
-    /// Whether the `failure` of a `commit` to `revertPaths`, or its advice, no longer holds.
-    pub(crate) fn outdates(&self, failure: &ChangeResult, commit: &CommitSha) -> bool {
-        if self.repeated_rollouts() > 0 {
-            return true;
-        }
-        let Some(AgentStatus { agent, state: Some(state), .. }) = &self.status else { return false };
-        let log = state.followed.as_ref().map(|record| record.change_log()).unwrap_or_default();
-        match log.iter().find(|change| change.commit == *commit).map(|change| &change.state) {
-            Some(ChangeState::Deployed | ChangeState::Released) => matches!(failure, ChangeResult::NotApplied(_)),
-            // Nothing is left to revert.
-            Some(ChangeState::RolledBack { version }) => {
-                let first = self.rollouts.first().map(|(history, _)| &history.rollout);
-                let is_own = state.rejection(version).is_some_and(|rejected| Some(&rejected.rollout) == first);
-                is_own && state.is_stable_deployed(&agent.namespace)
-            }
-            _ => false,
-        }
-    }
-
-    /// How many of the first rollouts were rolled back, and then started again for the same commit.
-    fn repeated_rollouts(&self) -> usize {
-        let histories = self.rollouts.iter().map(|(history, _)| history);
-        let pairs = histories.clone().zip(histories.skip(1));
-        pairs
-            .take_while(|(first, next)| {
-                first.outcome == Some(RolloutOutcome::RolledBack) && first.config_commit == next.config_commit
-            })
-            .count()
+    /// The verdict of a followed agent without a candidate. It is also that on the agent's manifest.
+    fn verdict_on_stable(&self) -> Option<&Verdict> {
+        let status = self.status.as_ref().filter(|_| self.manifest.is_some())?;
+        status.verdict().filter(|_| status.rollout.is_none() && !status.has_reason(Reason::NotPromoted))
     }
 }
 
 /// What a commit has changed in the version of an agent.
 #[derive(Default)]
-struct ChangedParts {
+pub(super) struct ChangedParts {
     fields: Vec<&'static VersionField>,
     content: Vec<ContentItem>,
     /// Whether the content differs, also by an object that was removed.
@@ -141,6 +104,16 @@ impl ChangedParts {
 
 impl CommittedChange {
     pub(crate) fn result(&self, later: &LaterState<'_>) -> ChangeResult {
+        match (self.own_result(later), later.status.as_ref()) {
+            (ChangeResult::Live(text), Some(status)) => match later.verdict_on_stable() {
+                Some(verdict) => later.result_of(verdict, Some(text)),
+                None => ChangeResult::Live([vec![text], status.details.warnings.clone()].concat().join("; warning: ")),
+            },
+            (result, _) => result,
+        }
+    }
+
+    fn own_result(&self, later: &LaterState<'_>) -> ChangeResult {
         let parts = self.rolled_out_parts(later);
         if let Some(result) = self.result_of_rollouts(&parts, later) {
             return later.status.iter().fold(result, with_state_of_revert);
@@ -153,23 +126,28 @@ impl CommittedChange {
         if let Some(status) = later.status.as_ref().filter(|status| status.suspension().is_some()) {
             return ChangeResult::Pending(status.message.clone());
         }
-        if let Some(refused) = later.record.not_applied.iter().find(|it| it.object == self.key.to_string()) {
-            let why = if refused.message.is_empty() { "`serin diff` shows why" } else { &refused.message };
-            return ChangeResult::not_applied(why);
+        if let Some(refusal) = ChangeResult::of_refused(later.record, &self.key) {
+            return refusal;
         }
         if let Some(result) = later.status.as_ref().and_then(|status| self.result_of_steered(status)) {
             return result;
         }
         match (&later.manifest, &later.status, &later.record.not_deleted) {
             (None, _, Some(why)) => ChangeResult::Failed(format!("not deleted: {why}")),
-            (None, Some(status), None) if status.message.starts_with(BEING_DELETED) => {
-                ChangeResult::Pending(status.message.clone())
-            }
+            (None, Some(status), None) if status.explains_deletion() => ChangeResult::Pending(status.message.clone()),
             (None, Some(_), None) => ChangeResult::Pending(BEING_DELETED.to_owned()),
             // An object other than an agent stays in the cluster while an agent needs it.
             (None, None, None) if self.key.as_agent().is_none() => ChangeResult::Live("removed from git".to_owned()),
             (None, None, None) => ChangeResult::Live("removed".to_owned()),
             _ if later.is_hidden => ChangeResult::Pending("waiting for Serin to remove its patch".to_owned()),
+            (Some(_), Some(status), _) if later.verdict_on_stable().is_some() => {
+                let has_failed_pass = status.has_reason(Reason::ReconcileFailed);
+                if has_failed_pass {
+                    ChangeResult::Pending(status.message.clone())
+                } else {
+                    ChangeResult::Live(LIVE.to_owned())
+                }
+            }
             (Some(manifest), Some(status), _) => result_of_agent(manifest, status, &parts),
             (Some(_), None, _) if self.key.as_agent().is_some() => ChangeResult::Pending("being created".to_owned()),
             (Some(_), None, _) => ChangeResult::Live("applied".to_owned()),
@@ -240,92 +218,8 @@ impl CommittedChange {
     }
 }
 
-/// Whether the tool of a followed Deployment has deployed a commit.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum CommitDelivery {
-    Unconfirmed,
-    /// It is deployed, and may have made the version.
-    Deployed,
-    /// It is deployed, and has started no rollout.
-    Untested,
-}
-
-/// The result of a `commit` to the `revertPaths` of a followed agent.
-pub(crate) fn result_of_deployment(
-    later: &LaterState<'_>,
-    commit: &CommitSha,
-    delivery: CommitDelivery,
-) -> Option<ChangeResult> {
-    let (status, manifest) = later.status.as_ref().zip(later.manifest.as_ref())?;
-    let state = status.state.as_ref()?;
-    let record = state.followed.as_ref()?;
-    let message = status.message.clone();
-    let problem = record.problem_of(commit);
-    // Prefer the agent's message, which also names failing pods and any revert to make.
-    let explained = problem.map(|problem| {
-        let text = problem.to_string();
-        if message.contains(&text) { message.clone() } else { text }
-    });
-    let has_ended = problem.is_some_and(|problem| problem.state == ProblemState::Failed)
-        || record.rolled_back_version(commit).is_some();
-    // A rejection also fails the tool's hook, and says more.
-    let is_rejected =
-        |history: &RolloutHistory| state.rejected.iter().any(|rejected| rejected.rollout == history.rollout);
-    if let Some(why) = &explained
-        && has_ended
-        && !later.rollouts.iter().any(|(history, _)| is_rejected(history))
-    {
-        return Some(ChangeResult::not_applied(why));
-    }
-    // A later commit can have its rollout while the tool still retries this one.
-    if let Some(why) = &explained
-        && delivery != CommitDelivery::Unconfirmed
-        && record.change_log().iter().any(|change| change.commit == *commit && change.is_undeployed())
-    {
-        return Some(ChangeResult::Pending(why.clone()));
-    }
-    if let Some(message) = status.failed_check_of(commit) {
-        return Some(ChangeResult::Kept(message));
-    }
-    let has_own_rollout = later.rollouts.iter().any(|(history, _)| history.config_commit.as_ref() == Some(commit));
-    if record.changes.overtaken.contains(commit) && !has_own_rollout && record.deployed_revert() != Some(commit) {
-        let why = "waiting for your tool to report a chart or an artifact that has the commit";
-        return Some(ChangeResult::Pending(why.to_owned()));
-    }
-    for (history, _) in later.rollouts.iter().skip(later.repeated_rollouts()) {
-        match history_result(history, status) {
-            Some(result) => return Some(with_release_check(with_state_of_revert(result, status), status, manifest)),
-            None if history.config_commit.as_ref() != record.commit() => return Some(ChangeResult::Replaced),
-            None => {}
-        }
-    }
-    let has = |reason: Reason| status.conditions.iter().any(|condition| condition.reason == reason.to_string());
-    let is_stuck = has(Reason::DecisionBlocked) || has(Reason::CandidateNotStarted);
-    let is_deployed = delivery != CommitDelivery::Unconfirmed;
-    Some(match is_deployed {
-        _ if is_stuck && (is_deployed || status.suspects(commit)) => {
-            let rejected = status.last_rejection().filter(|_| has(Reason::DecisionBlocked));
-            ChangeResult::Failed(match rejected {
-                Some(rejected) => format!("{}; {}", rejected.summary(), status.without_rejection(&message)),
-                None => message,
-            })
-        }
-        true if has(Reason::NotPromoted) => ChangeResult::Pending(message),
-        true => match result_of_agent(manifest, status, &ChangedParts::default()) {
-            ChangeResult::Live(text) if delivery == CommitDelivery::Untested && !checks_release(manifest) => {
-                ChangeResult::Live(format!("{text}; nothing was tested, because the commit started no rollout"))
-            }
-            result => result,
-        },
-        false if status.health() == AgentHealth::Invalid || status.suspension().is_some() => {
-            ChangeResult::Pending(message)
-        }
-        false => ChangeResult::Pending(explained.unwrap_or_else(|| record.awaited_evidence())),
-    })
-}
-
 /// Where a rollout stands. `None`: it was replaced.
-fn history_result(history: &RolloutHistory, status: &AgentStatus) -> Option<ChangeResult> {
+pub(super) fn history_result(history: &RolloutHistory, status: &AgentStatus) -> Option<ChangeResult> {
     // A crash can lose the end of a history.
     let last = status.last_outcome.as_ref().filter(|last| last.rollout == history.rollout);
     let end = history.outcome.map(|outcome| (outcome, &history.reason));
@@ -351,8 +245,8 @@ fn history_result(history: &RolloutHistory, status: &AgentStatus) -> Option<Chan
 }
 
 /// Waits for the revert of a failed edit, or says that git still has the edit.
-fn with_state_of_revert(result: ChangeResult, status: &AgentStatus) -> ChangeResult {
-    let has_edit = status.conditions.iter().any(|condition| condition.reason == Reason::NotPromoted.to_string());
+pub(super) fn with_state_of_revert(result: ChangeResult, status: &AgentStatus) -> ChangeResult {
+    let has_edit = status.has_reason(Reason::NotPromoted);
     let revert = if has_edit { revert_state(&status.details, &status.message) } else { RevertState::NotNeeded };
     match (result, revert) {
         (ChangeResult::Failed(_), RevertState::InProgress { message }) => ChangeResult::Pending(message),
@@ -374,15 +268,16 @@ fn verdict(
     if outcome == RolloutOutcome::Promoted {
         return Some(ChangeResult::Live(format!("promoted {candidate}")));
     }
-    let verb = if status.has_only_rejected(reason.as_deref()) { REJECTED } else { ROLLED_BACK };
+    let mode = if status.has_only_rejected(reason.as_deref()) { RolloutMode::InPlace } else { RolloutMode::Canary };
+    let verb = mode.rejection_verb();
     let failed = ChangeResult::Failed(rollback_summary(verb, candidate, reason.as_deref().unwrap_or_default(), cause));
     (!outcome.is_replacement(reason.as_deref())).then_some(failed)
 }
 
 /// The result of a change that the manifest of an agent still has, and that no rollout has decided.
-fn result_of_agent(manifest: &Object, status: &AgentStatus, parts: &ChangedParts) -> ChangeResult {
+pub(super) fn result_of_agent(manifest: &Object, status: &AgentStatus, parts: &ChangedParts) -> ChangeResult {
     let (namespace, message) = (&status.agent.namespace, status.message.clone());
-    let has = |reason: Reason| status.conditions.iter().any(|condition| condition.reason == reason.to_string());
+    let has = |reason: Reason| status.has_reason(reason);
     let version = target(manifest, status.on_edit());
     let is_candidate = !version.agrees_with(&Version::references_of(manifest.spec()), &parts.fields, namespace);
     if status.health() == AgentHealth::Invalid {
@@ -391,12 +286,16 @@ fn result_of_agent(manifest: &Object, status: &AgentStatus, parts: &ChangedParts
     if is_candidate || !parts.is_empty() && has(Reason::NotPromoted) {
         let rejection = |digest| status.state.as_ref()?.rejection(&digest);
         let is_rejected = version.known_digest(namespace).and_then(rejection).is_some();
-        let never_starts = status.rollout.is_none() && (is_rejected || has(Reason::CandidateNotStarted));
+        let has_failed_earlier_stage =
+            status.waits_for.as_ref().is_some_and(|it| it.reason == WaitCause::EarlierStage && it.needs_person);
+        let never_starts =
+            status.rollout.is_none() && (is_rejected || has_failed_earlier_stage || has(Reason::CandidateNotStarted));
         return if never_starts { ChangeResult::Failed(message) } else { ChangeResult::Pending(message) };
     }
     // These are about another version, or can end by themselves.
-    let is_elsewhere =
-        [Reason::CandidateNotStarted, Reason::DecisionBlocked, Reason::DeployFailed].into_iter().any(has);
+    let has_failed_release = has(Reason::NotPromoted) && (has(Reason::Rejected) || has(Reason::Refused));
+    let is_elsewhere = has_failed_release
+        || [Reason::CandidateNotStarted, Reason::DecisionBlocked, Reason::DeployFailed].into_iter().any(has);
     // While an app joins, its Deployment still has pods.
     let of_join = [Reason::OriginalHasPods, Reason::OtherAutoscaler];
     let of_start = [Reason::RuntimeNotReady, Reason::PodsNotReady];
@@ -416,14 +315,14 @@ fn result_of_agent(manifest: &Object, status: &AgentStatus, parts: &ChangedParts
         (PhaseName::Idle, _) if status.has_release_problem() => ChangeResult::Kept(message),
         (PhaseName::Idle, AgentHealth::Degraded) if !is_elsewhere && !is_joining => ChangeResult::Failed(message),
         (PhaseName::Promoting | PhaseName::RollingBack, _) => ChangeResult::Pending(message),
-        (PhaseName::Idle, health) if is_reconciling || health == AgentHealth::Progressing => {
+        (PhaseName::Idle, health) if is_reconciling || health == AgentHealth::Progressing && !has_failed_release => {
             let awaits_revert = status.deploy_record().is_some_and(DeployRecord::is_reverted);
             let says_more = awaits_revert || checks_release(manifest) && !message.is_empty();
             ChangeResult::Pending(if says_more { message } else { "waiting for its pods".to_owned() })
         }
         _ if is_joining => ChangeResult::Live(format!("live, but {message}")),
         _ if is_elsewhere => ChangeResult::Live(format!("live, but another commit is not: {message}")),
-        _ => ChangeResult::Live("live".to_owned()),
+        _ => ChangeResult::Live(LIVE.to_owned()),
     }
 }
 
@@ -524,49 +423,6 @@ mod tests {
         assert_eq!(history_result(&history, &status), Some(ChangeResult::Pending("v2: step 3".to_owned())));
         status.phase = PhaseName::RollingBack;
         assert!(matches!(history_result(&history, &status), Some(ChangeResult::Failed(_))));
-    }
-
-    #[test]
-    fn a_revert_and_an_overtaken_commit_wait_for_the_tool_even_without_a_known_revision() {
-        let record =
-            serde_json::from_value(serde_json::json!({"version": 1, "path": "", "defaultNamespace": "a"})).unwrap();
-        let status = "{version: 1, agent: {namespace: shop, name: bot}, phase: idle, \
-                      state: {startedRollouts: 1, followed: {digest: a516ec6f35f57551, isReverted: true, overtaken: [b]}}}";
-        let status: AgentStatus = serde_saphyr::from_str(status).unwrap();
-        let manifest = Some(Object::bare(&ObjectKey::agent(&status.agent)));
-        let later =
-            LaterState { record: &record, manifest, is_hidden: false, status: Some(status), rollouts: Vec::new() };
-        let overtaken = result_of_deployment(&later, &CommitSha::new("b"), CommitDelivery::Untested);
-        assert!(matches!(overtaken, Some(ChangeResult::Pending(why)) if why.contains("a chart or an artifact")));
-        let waiting = ChangeResult::Pending("waiting for your tool to deploy the commit".to_owned());
-        assert_eq!(
-            result_of_deployment(&later, &CommitSha::new("a".repeat(40)), CommitDelivery::Unconfirmed),
-            Some(waiting)
-        );
-    }
-
-    #[test]
-    fn an_error_of_the_tool_comes_with_the_advice_of_the_status() {
-        let record =
-            serde_json::from_value(serde_json::json!({"version": 1, "path": "", "defaultNamespace": "a"})).unwrap();
-        let message = "delete the pod; Flux reports RollbackFailed, and has not finished deploying commit b";
-        let problem =
-            "{reporter: Flux, reason: RollbackFailed, state: Retrying, commit: b, since: '2026-01-01T00:00:00Z'}";
-        for (change, expected) in [
-            ("Pushed", ChangeResult::Pending(message.to_owned())),
-            ("RolledBack, version: a516ec6f35f57551", ChangeResult::not_applied(message)),
-        ] {
-            let delivery = format!("{{problem: {problem}, log: [{{commit: b, state: {change}}}]}}");
-            let status = format!(
-                "{{version: 1, agent: {{namespace: shop, name: bot}}, phase: idle, message: '{message}', \
-                 state: {{startedRollouts: 1, followed: {{delivery: {delivery}}}}}}}"
-            );
-            let status: AgentStatus = serde_saphyr::from_str(&status).unwrap();
-            let manifest = Some(Object::bare(&ObjectKey::agent(&status.agent)));
-            let later =
-                LaterState { record: &record, manifest, is_hidden: false, status: Some(status), rollouts: Vec::new() };
-            assert_eq!(result_of_deployment(&later, &CommitSha::new("b"), CommitDelivery::Unconfirmed), Some(expected));
-        }
     }
 
     #[test]

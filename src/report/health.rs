@@ -1,35 +1,11 @@
 //! The health of an agent in one word.
 
-use std::fmt;
-
-use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::api::conditions::{ConditionType, Reason};
+use crate::api::conditions::{AgentHealth, ConditionType, Reason};
 use crate::report::AgentCondition;
 use crate::report::status::AgentStatus;
-use crate::rollout::PhaseName;
-
-/// The health of an agent, from good to bad. The words are those of Argo CD and Argo Rollouts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-pub enum AgentHealth {
-    /// The agent runs as git says, with all its pods, and no rollout is in progress.
-    Healthy,
-    /// Pods start, or a rollout is in progress.
-    Progressing,
-    /// The agent is suspended, or its rollout is at a `pause` with the candidate's pods available.
-    Paused,
-    /// Something has failed, and a person should look.
-    Degraded,
-    /// The manifest, or that of the PromptPack, is invalid or was refused, so it is not applied.
-    Invalid,
-}
-
-impl fmt::Display for AgentHealth {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Debug::fmt(self, f)
-    }
-}
+use crate::rollout::status::verdict::{Verdict, VerdictCause};
 
 impl AgentStatus {
     /// The health of the agent, as far as its conditions show it.
@@ -38,6 +14,7 @@ impl AgentStatus {
             Some(rollout) if rollout.is_paused => AgentHealth::Paused,
             Some(_) => AgentHealth::Progressing,
             None if self.conditions.is_empty() || self.has_conditions_of_rollout() => AgentHealth::Progressing,
+            None if self.conditions.iter().any(AgentCondition::is_unfinished) => AgentHealth::Progressing,
             None => AgentHealth::Healthy,
         };
         self.conditions.iter().map(AgentCondition::health).fold(rollout, AgentHealth::max)
@@ -48,6 +25,22 @@ impl AgentStatus {
         self.conditions
             .iter()
             .any(|condition| known(&condition.kind) == Some(ConditionType::RolloutActive) && condition.status == "True")
+    }
+
+    /// The verdict on the live release. `None`: the agent follows no workload, or see `old`.
+    pub(crate) fn verdict(&self) -> Option<&Verdict> {
+        self.details.release.as_ref()?.verdict.as_ref()
+    }
+
+    /// Whether the message says why a deletion waits. Serin then removes `RolloutActive`.
+    pub(super) fn explains_deletion(&self) -> bool {
+        let has_rollout = self.conditions.iter().any(|it| known(&it.kind) == Some(ConditionType::RolloutActive));
+        !has_rollout && !self.conditions.is_empty()
+    }
+
+    /// Whether one of the conditions has this `reason`.
+    pub(crate) fn has_reason(&self, reason: Reason) -> bool {
+        self.conditions.iter().any(|condition| known(&condition.reason) == Some(reason))
     }
 
     /// The condition `Suspended`, if the agent has it.
@@ -61,15 +54,19 @@ impl AgentStatus {
         released.filter(|condition| known(&condition.reason) == Some(Reason::Progressing))
     }
 
+    /// Whether the running release has failed, or cannot be tested.
+    pub(super) fn has_release_problem(&self) -> bool {
+        self.problems().any(|problem| matches!(known(&problem.reason), Some(Reason::ReleaseFailed | Reason::NotTested)))
+    }
+
     pub(crate) fn has_outage(&self) -> bool {
         self.problems().any(|problem| known(&problem.reason).is_some_and(Reason::is_outage))
     }
 
     /// Whether the candidate has failed, and is kept because stable is broken.
     pub(crate) fn keeps_failed_candidate(&self) -> bool {
-        let has = |reason| self.conditions.iter().any(|condition| known(&condition.reason) == Some(reason));
-        let is_beside_outage = has(Reason::StableNotAnswering) && self.phase == PhaseName::Stepping;
-        has(Reason::Rejected) && (has(Reason::AnalysisFailed) || is_beside_outage)
+        self.verdict()
+            .map_or_else(|| self.seems_to_keep_candidate(), |verdict| verdict.cause == VerdictCause::FailureKept)
     }
 
     /// The conditions that say that something is wrong.
@@ -91,30 +88,22 @@ impl AgentStatus {
 
 impl AgentCondition {
     pub(crate) fn is_problem(&self) -> bool {
-        ![AgentHealth::Healthy, AgentHealth::Paused].contains(&self.health())
-            && known(&self.kind) != Some(ConditionType::Reconciling)
+        self.health().is_problem()
     }
 
-    /// What the condition says about the health of the agent.
     fn health(&self) -> AgentHealth {
+        AgentHealth::of_condition(known(&self.kind), known(&self.reason), self.status == "False")
+    }
+
+    /// Whether it says that the agent does not run as desired yet.
+    fn is_unfinished(&self) -> bool {
         match (known(&self.kind), known(&self.reason)) {
-            (Some(ConditionType::Suspended), _) => AgentHealth::Paused,
-            (Some(ConditionType::Reconciling), _) => AgentHealth::Progressing,
-            // They repeat what other conditions say.
-            (Some(ConditionType::Stalled | ConditionType::Released), _) => AgentHealth::Healthy,
-            // The agent runs, and the user may already have created the missing objects.
-            (Some(ConditionType::Supported), _) => AgentHealth::Healthy,
-            // Requests succeed and rollouts go on, with approximate weights.
-            (Some(ConditionType::TrafficRouting), Some(Reason::NotEnforced)) => AgentHealth::Healthy,
-            // The version in git is not promoted. `RolloutActive` says whether that needs a
-            // person.
-            (Some(ConditionType::Synced), Some(Reason::NotPromoted)) => AgentHealth::Healthy,
-            (Some(ConditionType::Synced), _) | (_, Some(Reason::InvalidSpec)) => AgentHealth::Invalid,
-            (Some(ConditionType::RolloutActive), Some(reason)) if reason.stops_rollout() => AgentHealth::Degraded,
-            (Some(ConditionType::RolloutActive), _) => AgentHealth::Healthy,
-            (_, Some(Reason::RuntimeNotReady | Reason::PodsNotReady)) => AgentHealth::Progressing,
-            _ if self.status == "False" => AgentHealth::Degraded,
-            _ => AgentHealth::Healthy,
+            (Some(ConditionType::Reconciling), _) => true,
+            // The workload has a version that stable does not run, even if its revert is on its way.
+            (Some(ConditionType::Released), reason) => {
+                matches!(reason, Some(Reason::Rejected | Reason::Reverting | Reason::Refused))
+            }
+            _ => false,
         }
     }
 }

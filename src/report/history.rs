@@ -324,7 +324,7 @@ impl RolloutHistory {
             Fact::RolledBack { reason, .. } => {
                 self.end(RolloutOutcome::RolledBack, now);
                 self.reason = Some(reason.to_string());
-                self.in_place = report.state.is_rejected_in_place(&self.rollout);
+                self.in_place = report.state.mode_of_rejection(&self.rollout).to_stored();
                 let rejected = report.state.rejection_by(&self.rollout);
                 self.detail = rejected.map(|rejected| rejected.detail.clone());
                 self.cause = rejected.and_then(|rejected| Some(rejected.explanation.as_ref()?.cause.clone()));

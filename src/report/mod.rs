@@ -7,11 +7,13 @@
 //!
 //! | Question | File |
 //! |---|---|
-//! | What is the result of a commit, or of a release? | `commit_result`, `release_result` |
+//! | What does a verdict mean for `serin wait`? | `wait`; `release_result` for `--in-cluster` |
+//! | What has become of a change of Serin's own manifests? | `commit_result` |
+//! | How is a message divided into lines? | `statements` |
 //! | What does the first line of the web page say? | `outlook` |
 //! | Why was the last version rejected, and which command helps? | `rejection` |
 //! | What does a rollout change? | `change` |
-//! | What still works as in earlier formats? | `deprecated`, `old_messages` |
+//! | What still works as in earlier formats? | `deprecated`, `old` |
 
 pub(crate) mod abort_notes;
 pub(crate) mod applied;
@@ -19,13 +21,12 @@ pub(crate) mod change;
 mod cluster;
 pub(crate) mod commit_page;
 pub(crate) mod commit_result;
-mod release_check;
 pub(crate) mod release_result;
 pub(crate) mod deprecated;
 mod health;
 pub(crate) mod history;
 mod next;
-mod old_messages;
+pub(crate) mod old;
 pub(crate) mod outlook;
 mod pods;
 pub(crate) mod preset;
@@ -33,14 +34,15 @@ pub(crate) mod rejection;
 mod shown;
 mod sources;
 mod start;
+pub(crate) mod statements;
 pub(crate) mod status;
 pub(crate) mod times;
 pub(crate) mod view;
+pub(crate) mod wait;
 
 use serde::{Deserialize, Serialize};
 
 pub use cluster::{ClusterRecord, DecidedDirectory, rival_clusters};
-pub use health::AgentHealth;
 pub use history::{HistoryEvent, PromotionRevert, RolloutOutcome, StepHistory};
 pub use next::NextEvent;
 pub(crate) use pods::restarted_pods;
@@ -51,6 +53,7 @@ pub use start::RolloutStart;
 pub use status::{AgentCondition, LastOutcome, RolloutStatus};
 pub use view::{DecisionView, StepState, StepView};
 
+pub use crate::api::conditions::AgentHealth;
 pub use crate::released::history::{MetricHistory, RolloutHistory, add_measurements};
 pub use crate::released::report::{AgentStatus, AgentView, agent_views};
 

@@ -38,7 +38,7 @@ pub(super) fn next_event(
     let event = |at: Option<Timestamp>, what: &str| Some(NextEvent { at, what: what.to_owned() });
     let rollout =
         state.active.as_ref().filter(|_| !agent.is_terminating() && !state.pods.timers.suspended.is_stopped())?;
-    if state.is_in_place() {
+    if !state.mode().runs_pods() {
         return event(None, "the verdict, after the last step");
     }
     let (started_at, pods) = match &rollout.phase {

@@ -24,10 +24,10 @@ impl AgentView {
     /// What the agent waits for.
     pub(crate) fn outlook(&self) -> AgentOutlook {
         let waits_for = self.awaited();
-        let runs_unproven = self.status.is_in_place() && self.pods.is_some_and(|pods| pods.candidate.is_some());
+        let runs_unproven = !self.status.mode().runs_pods() && self.pods.is_some_and(|pods| pods.candidate.is_some());
         let then = match (&self.next, self.current(), self.status.phase) {
             (Some(next), ..) => next.what.clone(),
-            (None, None, PhaseName::Stepping | PhaseName::AwaitingPromotion) if self.status.is_in_place() => {
+            (None, None, PhaseName::Stepping | PhaseName::AwaitingPromotion) if !self.status.mode().runs_pods() => {
                 "promotion".to_owned()
             }
             (None, Some(step), _) => match self.steps.get(step.step) {

@@ -1,17 +1,19 @@
-//! What has become of one release of a followed Deployment, for `serin wait --in-cluster`.
+//! Finds the verdict on one release of a followed Deployment, for `serin wait --in-cluster`.
 
-use super::commit_result::ChangeResult;
 use super::health::known;
-use super::old_messages::revert_state;
+use super::old::verdict_of_conditions;
 use super::status::AgentCondition;
+use super::wait::{ChangeResult, WaitContext};
 use crate::api::conditions::{ConditionType, Reason};
 use crate::api::names::RETRY_ANNOTATION;
 use crate::api::switches::is_suspended;
-use crate::api::workload::{checks_release, is_in_place, pod_source, referenced_kind};
+use crate::api::workload::{RolloutMode, checks_release, pod_source, referenced_kind};
 use crate::object::Object;
 use crate::rollout::input::deployed::ReleaseId;
-use crate::rollout::status::details::{CommitDetails, CommitProgress, StatusDetails};
-use crate::rollout::status::released::message_about;
+use crate::rollout::status::details::{CommitDetails, CommitProgress, ReleaseDetails, StatusDetails};
+use crate::rollout::status::verdict::{Verdict, VerdictCause, VerdictState};
+
+pub(crate) const UNOBSERVED: &str = "waiting for Serin to observe this release";
 
 pub(crate) enum AwaitedRelease {
     /// What the Deployment had at the start.
@@ -55,110 +57,90 @@ impl ReleaseWait {
         if has_unobserved_retry(agent) {
             return ChangeResult::Pending("waiting for Serin to start the retry".to_owned());
         }
-        if let Some(result) = without_source(agent).or_else(|| self.result_of_commit(agent)) {
+        if let Some(result) = without_source(agent) {
             return result;
         }
-        match now {
-            Some(now) => self.verdict(now, agent),
-            None => ChangeResult::NotApplied(not_found()),
-        }
+        let release = StatusDetails::read(agent).release;
+        let verdict = match (self.verdict_on_commit(agent, release.as_ref(), now), now) {
+            (Some(verdict), _) => verdict,
+            (None, Some(now)) => live_verdict(agent, release.as_ref(), now),
+            (None, None) => return ChangeResult::NotApplied(not_found()),
+        };
+        self.result_of(&verdict, agent)
     }
 
     /// Whether the status of an `agent` lacks the awaited commit.
     pub(crate) fn is_commit_unknown(&self, agent: &Object) -> bool {
-        matches!(&self.awaited, AwaitedRelease::Commit(hash) if progress_of(agent, hash).is_none())
+        let AwaitedRelease::Commit(hash) = &self.awaited else { return false };
+        StatusDetails::read(agent).release.is_none_or(|release| release.find(hash).is_none())
     }
 
     /// `None`: the verdict on the live release decides.
-    fn result_of_commit(&self, agent: &Object) -> Option<ChangeResult> {
+    fn verdict_on_commit(
+        &self,
+        agent: &Object,
+        release: Option<&ReleaseDetails>,
+        now: Option<&ReleaseId>,
+    ) -> Option<Verdict> {
         let AwaitedRelease::Commit(hash) = &self.awaited else { return None };
-        Some(match progress_of(agent, hash) {
-            None if is_suspended(agent) => ChangeResult::Pending("the agent is suspended".to_owned()),
-            None => {
-                ChangeResult::Pending(format!("waiting for Serin to find {hash:.7} among the commits to `revertPaths`"))
-            }
-            Some(CommitProgress::Deployed) => return None,
-            Some(CommitProgress::Pending { message }) => ChangeResult::Pending(message),
-            Some(CommitProgress::Failed { message }) => ChangeResult::Failed(message),
-            Some(CommitProgress::Replaced) => ChangeResult::Replaced,
-            Some(CommitProgress::Released) => {
-                ChangeResult::WasLive("was live; another release has followed".to_owned())
-            }
-        })
+        let Some((release, commit)) = release.and_then(|release| Some((release, release.find(hash)?))) else {
+            let message = if is_suspended(agent) {
+                "the agent is suspended".to_owned()
+            } else {
+                format!("waiting for Serin to find {hash:.7} among the commits to `revertPaths`")
+            };
+            return Some(Verdict::new(VerdictCause::NotObserved, message));
+        };
+        if commit.progress == CommitProgress::Deployed {
+            return None;
+        }
+        let verdict = release.verdict_on(commit)?;
+        // The tool may just have deployed the commit again.
+        let is_outdated = release.is_settling || now.is_some_and(|now| now.to_string() != release.id);
+        let is_newest = release.commits.first() == Some(commit) || release.other_commits.first() == Some(commit);
+        if verdict.state.is_failure() && is_outdated && is_newest {
+            return Some(Verdict::new(VerdictCause::NotObserved, UNOBSERVED));
+        }
+        // Earlier releases of Serin do not say that the manifest is refused.
+        let live =
+            now.filter(|_| verdict.state == VerdictState::WasLive).map(|now| live_verdict(agent, Some(release), now));
+        live.filter(|live| live.cause == VerdictCause::ManifestRefused).or(Some(verdict))
     }
 
-    fn verdict(&mut self, now: &ReleaseId, agent: &Object) -> ChangeResult {
-        let details = StatusDetails::read(agent);
+    fn result_of(&mut self, verdict: &Verdict, agent: &Object) -> ChangeResult {
         let conditions = AgentCondition::all_of(agent);
-        let find = |kind: ConditionType| conditions.iter().find(|condition| known(&condition.kind) == Some(kind));
-        let Some(released) = find(ConditionType::Released) else {
-            if conditions.is_empty() {
-                return ChangeResult::Pending("waiting for Serin to observe the agent".to_owned());
+        let rollout = conditions.iter().find(|condition| {
+            known(&condition.kind) == Some(ConditionType::RolloutActive) && condition.status == "True"
+        });
+        match verdict.state {
+            VerdictState::Reverting => self.failure = Some(verdict.text()),
+            VerdictState::Pending if verdict.cause != VerdictCause::NotObserved => {
+                self.has_seen_rollout |= rollout.is_some_and(|it| known(&it.reason) != Some(Reason::RollingBack));
             }
-            return ChangeResult::Pending("waiting for the condition Released, which needs Serin 0.5.0".to_owned());
-        };
-        let Some(message) = message_about(agent, now) else {
-            return ChangeResult::Pending("waiting for Serin to observe this release".to_owned());
-        };
-        let rollout = find(ConditionType::RolloutActive);
-        match known(&released.reason) {
-            Some(Reason::Stable) => match find(ConditionType::Reconciling) {
-                Some(reconciling) => ChangeResult::Pending(reconciling.message.clone()),
-                None => self.result_of_stable(agent, &message, &conditions),
-            },
-            // If the tool rolled back before the revert, git would keep the failed version.
-            Some(Reason::Reverting) => {
-                self.failure = Some(message);
-                let action = if is_in_place(agent) { "prepare its revert" } else { "revert it" };
-                ChangeResult::Pending(format!("the release has failed; waiting for Serin to {action}"))
-            }
-            Some(Reason::DeployFailed) => ChangeResult::NotApplied(message),
-            Some(Reason::Refused) if details.release.as_ref().is_some_and(|release| release.is_replaced) => {
-                ChangeResult::Replaced
-            }
-            Some(Reason::Rejected | Reason::Refused) => {
-                let revert = revert_state(&details, rollout.map_or("", |rollout| &rollout.message));
-                let next_step = revert.message();
-                ChangeResult::Failed(next_step.map_or(message.clone(), |next_step| format!("{message}; {next_step}")))
-            }
-            _ => {
-                let active = rollout.filter(|rollout| rollout.status == "True");
-                self.has_seen_rollout |=
-                    active.is_some_and(|rollout| known(&rollout.reason) != Some(Reason::RollingBack));
-                ChangeResult::Pending(active.map_or(message, |rollout| rollout.message.clone()))
-            }
+            _ => {}
         }
+        let is_tested = self.has_seen_rollout || checks_release(agent);
+        let seen = WaitContext {
+            mode: RolloutMode::of(agent),
+            rollout: rollout.map(|rollout| rollout.message.as_str()),
+            untested: (!is_tested).then_some("nothing was tested by a rollout during this wait"),
+        };
+        ChangeResult::of(verdict, &seen)
     }
+}
 
-    /// Only a stable version that cannot serve fails the release. The tool may roll a failure back.
-    fn result_of_stable(&self, agent: &Object, message: &str, conditions: &[AgentCondition]) -> ChangeResult {
-        let mut text = format!("live: {message}");
-        if !self.has_seen_rollout && !checks_release(agent) {
-            text.push_str("; nothing was tested by a rollout during this wait");
-        }
-        for problem in conditions.iter().filter(|condition| condition.is_problem()) {
-            match (known(&problem.kind), known(&problem.reason)) {
-                (_, Some(Reason::StableCutOff | Reason::ReferenceLost | Reason::ProgressDeadlineExceeded)) => {
-                    return ChangeResult::Failed(problem.message.clone());
-                }
-                // The release may be about to end these.
-                (Some(ConditionType::Ready), _) | (_, Some(Reason::StableNotAnswering)) => {
-                    return ChangeResult::Pending(problem.message.clone());
-                }
-                _ => text = format!("{text}; warning: {}", problem.message),
-            }
-        }
-        ChangeResult::Live(text)
+/// The verdict on the release that the workload has `now`, although the status may be about another.
+fn live_verdict(agent: &Object, release: Option<&ReleaseDetails>, now: &ReleaseId) -> Verdict {
+    match release.and_then(|release| Some((&release.id, release.verdict.as_ref()?))) {
+        Some((id, verdict)) if *id == now.to_string() => verdict.clone(),
+        Some(_) => Verdict::new(VerdictCause::NotObserved, UNOBSERVED),
+        None => verdict_of_conditions(agent, now),
     }
 }
 
 /// The recent commits to the `revertPaths` of a live `agent`, newest first.
 pub(crate) fn recent_commits(agent: &Object) -> Vec<CommitDetails> {
     StatusDetails::read(agent).release.map(|release| release.commits).unwrap_or_default()
-}
-
-fn progress_of(agent: &Object, hash: &str) -> Option<CommitProgress> {
-    recent_commits(agent).into_iter().find(|known| known.commit.as_str().starts_with(hash)).map(|known| known.progress)
 }
 
 /// Whether the status of an `agent` is older than its last retry. An annotation does not change
@@ -168,17 +150,20 @@ fn has_unobserved_retry(agent: &Object) -> bool {
     StatusDetails::read(agent).release.is_some_and(|release| release.retry.as_deref() != Some(retry))
 }
 
-/// Says that the live release of an `agent` may lack the last commit, or that this commit has a
-/// failure which the `verdict` does not show.
-pub(crate) fn last_commit_note(agent: &Object, verdict: &str) -> Option<String> {
+/// Says that the live release of an `agent` may lack the last commit, or that this commit has
+/// failed in another release.
+pub(crate) fn last_commit_note(agent: &Object) -> Option<String> {
     // A single commit is older than the agent, and plain Helm never confirms it.
     let [CommitDetails { commit, progress }, _, ..] = &recent_commits(agent)[..] else { return None };
     let commit = commit.short();
+    // The verdict on the live release then names the commit itself.
+    let verdict = StatusDetails::read(agent).release?.verdict;
+    let has_failed_check = verdict.is_some_and(|verdict| verdict.cause == VerdictCause::CheckFailed);
     match progress {
         CommitProgress::Pending { message } => Some(format!(
             "commit {commit} may not be deployed ({message}); to wait for its verdict, add --commit {commit}"
         )),
-        CommitProgress::Failed { message } if !verdict.contains(message) => {
+        CommitProgress::Failed { message } if !has_failed_check => {
             Some(format!("the last commit, {commit}, has failed: {message}"))
         }
         _ => None,

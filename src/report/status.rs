@@ -9,16 +9,14 @@ use serde_json::Value;
 use crate::api::Step;
 use crate::api::conditions::{ConditionType, Reason};
 use crate::api::version::OnEdit;
-use crate::decision::MetricSummary;
-use crate::decision::RollbackReason;
 use crate::ids::{AgentKey, CommitSha, RolloutId, Weight};
 use crate::object::Object;
 use crate::report::preset::ResolvedPreset;
-use crate::report::{FormatVersion, RolloutOutcome};
+use crate::report::{FormatVersion, RolloutOutcome, statements};
 use crate::rollout::rules::on_edit::rolls_out_edits;
+use crate::rollout::state::PodProgress;
 use crate::rollout::state::active::{ActiveRollout, Phase, PhaseName, StepProgress};
 use crate::rollout::state::recorded::RolloutState;
-use crate::rollout::state::{PodProgress, RolloutResult};
 use crate::rollout::status::details::StatusDetails;
 use crate::rollout::status::report::RolloutReport;
 use crate::rollout::status::waits_for::WaitsFor;
@@ -256,6 +254,7 @@ impl AgentStatus {
         let mut details = Box::new(StatusDetails::read(live));
         // The message comes from the report, which can be newer than the live status.
         details.revert = report.revert.clone().or(details.revert);
+        details.warnings = Vec::from_iter(state.unguarded_warning());
         details.candidate_name = state
             .active
             .as_ref()
@@ -292,54 +291,7 @@ impl AgentStatus {
             }),
             state: state.without_cluster().map(Box::new),
         };
-        status.message = message(&status, report);
+        status.message = statements::message(&status, report);
         status
-    }
-}
-
-/// The message of the rollout, after the problems that it does not name.
-fn message(status: &AgentStatus, report: &RolloutReport) -> String {
-    let of_rollout = rollout_message(report);
-    let mut texts: Vec<&str> = vec![&of_rollout];
-    let warnings = report.state.active.as_ref().map(|rollout| MetricSummary::warnings(&rollout.all_metrics()));
-    texts.extend(warnings.iter().flatten().map(String::as_str));
-    let drift = status.conditions.iter().filter(|it| it.reason == Reason::ManualChange.to_string());
-    let suspension = if status.may_overwrite_changes() { status.suspension() } else { None };
-    texts.extend(drift.chain(suspension).map(|condition| condition.message.as_str()));
-    let mut problems = Vec::from_iter(status.problems());
-    // A lost object causes the other problems, and its message has the command that ends an outage.
-    problems.sort_by_key(|problem| problem.reason != Reason::ReferenceLost.to_string());
-    let problems: Vec<&str> = problems.iter().map(|problem| problem.message.as_str()).collect();
-    // Longer messages may quote others.
-    let is_quoted = |problem: &str| problems.iter().any(|other| *other != problem && other.contains(problem));
-    for problem in problems.iter().rev().filter(|problem| !report.message.contains(**problem) && !is_quoted(problem)) {
-        if !texts.contains(problem) {
-            texts.insert(0, problem);
-        }
-    }
-    texts.retain(|text| !text.is_empty());
-    texts.join("; ")
-}
-
-/// The message of the rollout. It must not present the end of the last rollout as news: the spec
-/// may have changed since.
-fn rollout_message(report: &RolloutReport) -> String {
-    let last = report.state.last_result.as_ref().filter(|_| report.state.active.is_none());
-    let end = last.and_then(|last| Some((last, report.message.strip_prefix(&report.state.last_summary()?)?)));
-    match end {
-        None => report.message.clone(),
-        Some((RolloutResult { rollout, candidate, rolled_back, detail, .. }, "")) => {
-            let colon = if detail.is_empty() { "" } else { ": " };
-            match rolled_back {
-                Some(RollbackReason::Superseded) => format!("last rollout: {candidate} replaced"),
-                Some(reason) => {
-                    let verb = report.state.rollback_verb(rollout);
-                    format!("last rollout: {candidate} {verb} ({reason}){colon}{detail}")
-                }
-                None if detail.is_empty() => String::new(),
-                None => format!("last rollout: {candidate} promoted; {detail}"),
-            }
-        }
-        Some((_, rest)) => rest.trim_start_matches("; ").to_owned(),
     }
 }

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::api::conditions::ConditionType;
 use crate::api::names::candidate_deployment;
-use crate::api::workload::{is_in_place, stable_name};
+use crate::api::workload::{RolloutMode, stable_name};
 use crate::decision::{AnalysisPlace, RollbackReason};
 use crate::git::CommitInfo;
 use crate::ids::{CommitSha, RolloutId};
@@ -20,12 +20,11 @@ use crate::report::history::{MetricHistory, RolloutHistory, add_measurements};
 use crate::report::next::{NextEvent, end_of_pause, next_event};
 use crate::report::pods::{AgentPods, PodCounts, UnreadyPod, unready_pods};
 use crate::report::status::AgentStatus;
-use crate::report::{AgentHealth, LastOutcome, RolloutOutcome, RolloutStatus, old_messages};
+use crate::report::{AgentHealth, LastOutcome, RolloutOutcome, RolloutStatus, old, statements};
 use crate::rollout::state::active::{ActiveRollout, Phase};
 use crate::rollout::state::background::BackgroundProgress;
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::release_check::ReadyPods;
-use crate::rollout::status::BEING_DELETED;
 use crate::rollout::status::report::RolloutReport;
 use crate::rollout::status::waits_for::WaitsFor;
 use crate::rollout::{
@@ -74,6 +73,9 @@ pub(crate) struct AgentView {
     /// The names of their candidates.
     #[serde(skip)]
     pub(crate) names: BTreeMap<RolloutId, String>,
+    /// How to see the answers of a rejected version. Only `serin status AGENT` sets this.
+    #[serde(skip)]
+    pub(crate) answers: Vec<String>,
 }
 
 /// The progress of a step.
@@ -170,13 +172,13 @@ impl AgentView {
         report.waits_for = waits_for.or(report.waits_for);
         let mut view = Self { next, pause_ends_at, metrics, ..Self::of(AgentStatus::new(agent, &report)) };
         view.add_deployments(stable, candidate);
-        if is_in_place(agent) {
+        if !RolloutMode::of(agent).runs_pods() {
             view.ready_pods = report.state.ready_pods_in_place().unwrap_or_default();
             view.pods = Some(AgentPods::in_place(agent, view.ready_pods));
         }
         let observed = agent.integer("/status/observedGeneration").unwrap_or(0);
         if agent.is_terminating() {
-            let why = agent.text("/status/rollout/message").filter(|message| message.starts_with(BEING_DELETED));
+            let why = agent.text("/status/rollout/message").filter(|_| view.status.explains_deletion());
             let why = why.unwrap_or("being deleted; waiting until all traffic is back on stable");
             view.add_problem(AgentHealth::Progressing, why);
         } else if observed < agent.generation() {
@@ -187,7 +189,7 @@ impl AgentView {
 
     /// The status as the status branch has it.
     pub(crate) fn of_branch(status: &AgentStatus) -> Self {
-        let waits_for = status.waits_for.clone().or_else(|| old_messages::waits_for(status));
+        let waits_for = status.waits_for.clone().or_else(|| old::waits_for(status));
         Self::of(AgentStatus { waits_for, ..status.clone() })
     }
 
@@ -204,6 +206,7 @@ impl AgentView {
             decisions: status.last_outcome.iter().map(DecisionView::of).collect(),
             has_history: false,
             names: BTreeMap::new(),
+            answers: Vec::new(),
             status,
         }
     }
@@ -230,7 +233,7 @@ impl AgentView {
     /// The version of the candidate. In place, the pods keep a rejected one.
     pub(crate) fn candidate_label(&self) -> Option<String> {
         let has_pods = self.pods.is_some_and(|pods| pods.candidate.is_some());
-        let rejected = self.status.last_rejection().filter(|rejected| rejected.is_in_place() && has_pods);
+        let rejected = self.status.last_rejection().filter(|rejected| !rejected.mode().runs_pods() && has_pods);
         self.status.candidate_label().or_else(|| Some(rejected?.candidate.name()))
     }
 
@@ -260,10 +263,7 @@ impl AgentView {
 
     /// Adds a problem to the message. The health only gets worse.
     fn add_problem(&mut self, health: AgentHealth, problem: &str) {
-        let message = &mut self.status.message;
-        if !message.contains(problem) {
-            *message = [problem, message].into_iter().filter(|text| !text.is_empty()).collect::<Vec<_>>().join("; ");
-        }
+        self.status.message = statements::with_problem(problem, &self.status.message);
         self.health = self.health.max(health);
     }
 

@@ -7,6 +7,7 @@ use serde_json::json;
 
 use crate::api::names::SUSPEND_ANNOTATION;
 use crate::api::switches::{emergency_abort, is_suspended, suspension};
+use crate::api::workload::RolloutMode;
 use crate::api::{FieldError, preset};
 use crate::decision::Decision;
 use crate::ids::CommitSha;
@@ -76,11 +77,18 @@ pub(crate) fn evaluate(world: &World, now: Timestamp) -> Evaluation {
         let report = report_at_rest(world, "adopting objects of the agent that have no owner".to_owned());
         return Evaluation { plan, report, wake_at: Some(now), ..Evaluation::default() };
     }
-    let agent = match AgentContext::read(world, now) {
-        Ok(agent) if agent.is_in_place() => return evaluate_in_place(&agent),
-        Ok(agent) => routing::observe(agent),
-        Err(errors) => return invalid_spec(world, &errors, now),
-    };
+    match AgentContext::read(world, now) {
+        Ok(agent) => match agent.mode {
+            RolloutMode::Canary => evaluate_canaries(routing::observe(agent)),
+            RolloutMode::InPlace => evaluate_in_place(&agent),
+        },
+        Err(errors) => invalid_spec(world, &errors, now),
+    }
+}
+
+/// Serin runs the pods, so the plan also has the Deployments and the routes.
+fn evaluate_canaries(agent: AgentContext<'_>) -> Evaluation {
+    let world = agent.world;
     let next = transition::next(&agent);
     let rollout = next.state.active.as_ref();
     let decision = decision::due(&agent, &next);

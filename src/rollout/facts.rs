@@ -142,7 +142,7 @@ impl Fact {
     /// Like [`Self::message`], but calls a rejection in place no rollback.
     pub(crate) fn message_in(&self, state: &RolloutState) -> String {
         match self {
-            Self::RolledBack { rollout, title, reason } if state.is_rejected_in_place(rollout) => {
+            Self::RolledBack { rollout, title, reason } if !state.mode_of_rejection(rollout).runs_pods() => {
                 format!("rejected {title}: {reason}")
             }
             _ => self.message(),

@@ -34,6 +34,11 @@ const DEFAULT_TESTS: &str = r"tests:
       - message: Hello!
         assert: [{ type: regex, value: '\S' }]";
 
+/// What the first comment of the file says that Serin does.
+pub(crate) const CANARY_PURPOSE: &str =
+    "rolls out each edit of the pods of this Deployment, and of their ConfigMaps, in steps";
+pub(crate) const IN_PLACE_PURPOSE: &str = "tests this app after each release. Users get each release first";
+
 /// How many pods the steps of an autoscaled agent assume.
 pub(crate) const SCALED_PODS: u32 = 4;
 
@@ -110,10 +115,8 @@ pub(crate) fn agent_files(
             RolloutPace::Canary { .. } | RolloutPace::InPlace => String::new(),
         },
         "PURPOSE" => match pace {
-            RolloutPace::Canary { .. } => {
-                "rolls out each edit of the pods of this Deployment, and of their ConfigMaps, in steps"
-            }
-            RolloutPace::InPlace => "tests this app after each release. Users get each release first",
+            RolloutPace::Canary { .. } => CANARY_PURPOSE,
+            RolloutPace::InPlace => IN_PLACE_PURPOSE,
         }
         .to_owned(),
         "REPEATS" => match pace {

@@ -154,6 +154,10 @@ impl SerinValues {
         *slot(&mut self.0, "/settings/statusBranch/enabled") = false.into();
     }
 
+    pub(crate) fn has_one_source(&self) -> bool {
+        self.0.pointer("/settings/sources").and_then(Value::as_array).is_some_and(|sources| sources.len() == 1)
+    }
+
     pub(crate) fn has_status_branch(&self) -> bool {
         self.0["settings"]["statusBranch"]["enabled"] != false
     }

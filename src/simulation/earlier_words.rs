@@ -17,6 +17,9 @@ static SUPERSEDED: LazyLock<Regex> = LazyLock::new(|| pattern("roll(ing|ed) back
 /// A remark that 0.6.0 has added to the status.
 static BEHIND: LazyLock<Regex> = LazyLock::new(|| pattern("; stable is (at least )?[0-9]+ releases? behind"));
 
+/// How 0.6.0 words a choice among commits.
+static UNTESTED: LazyLock<Regex> = LazyLock::new(|| pattern("no test tells the commits (.*?) apart"));
+
 fn pattern(text: &str) -> Regex {
     Regex::new(text).expect("a valid pattern")
 }
@@ -32,6 +35,8 @@ impl ComparedTimelines {
         let reword =
             |found: &Captures<'_>| format!("{}{}", &found[1], beyond_limit(found[2].parse().unwrap_or_default()));
         let mut recorded = LIMIT.replace_all(recorded, reword).into_owned();
+        recorded = UNTESTED.replace_all(&recorded, "any of the commits $1 may be the cause").into_owned();
+        recorded = recorded.replace("to deploy the revert that git has", "to deploy the revert commit");
         if current.contains(REPLACED) {
             recorded = without_repeated_status(&SUPERSEDED.replace_all(&recorded, REPLACED));
         }

@@ -69,7 +69,7 @@
     kind: scenario
     input: *several-commits
     old: 'Serin pushes: roll back shop/bot to .*'
-    new: 'status: auto-rollback: .*; the rollback is not in git yet: no test tells the commits .* apart, .*'
+    new: 'status: auto-rollback: .*; the rollback is not in git yet: any of the commits .* may be the cause, .*'
     diverges: true
   - why: A reverted candidate loses its traffic before the tool deploys the revert.
     note: A reverted candidate kept its traffic until your tool deployed the revert

@@ -14,6 +14,7 @@ use crate::api::analysis::success_condition::SuccessCondition;
 use crate::api::analysis::verdict::VerdictRule;
 use crate::api::analysis::verdict::comparison::{STABLE_SUFFIX, StableComparison};
 use crate::api::reader::{FieldError, InvalidFields, SpecReader};
+use crate::api::workload::RolloutMode;
 use crate::object::{Object, non_null};
 
 /// A read-only view of a RolloutAnalysis.
@@ -188,8 +189,11 @@ impl Metric {
         self.comparison()?.live_query.as_ref()
     }
 
-    /// Adapts it to a version that runs alone. Each case then decides for itself, without samples.
-    pub(crate) fn measure_in_place(&mut self) -> Result<(), &'static str> {
+    /// Adapts it to the `mode`. Of a version that runs alone, each case decides for itself.
+    pub(crate) fn adapt_to(&mut self, mode: RolloutMode) -> Result<(), &'static str> {
+        if mode.runs_pods() {
+            return Ok(());
+        }
         if self.query_of_stable().is_some() {
             return Err("`compareWithStable` is not allowed with `follow.inPlace`, because only one version runs");
         }

@@ -10,7 +10,7 @@ use super::{ToolStatus, application_kind, argo_cd, flux};
 use crate::object::ObjectKey;
 
 /// Words of the errors that can end without a commit.
-const TRANSIENT: [&str; 15] = [
+const TRANSIENT: [&str; 16] = [
     "authentication required",
     "connection refused",
     "connection reset",
@@ -22,6 +22,7 @@ const TRANSIENT: [&str; 15] = [
     "git fetch",
     "helm dependency",
     "helm pull",
+    "substitute from",
     "timed out",
     "timeout after",
     "too many requests",

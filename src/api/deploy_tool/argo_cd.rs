@@ -74,7 +74,8 @@ impl SyncOperation<'_> {
     }
 
     fn has_applied_all(&self) -> bool {
-        self.results().iter().any(|result| result["syncPhase"] == "PostSync")
+        // Argo CD also lists a hook that it has refused before it began the sync.
+        self.results().iter().any(|result| result["syncPhase"] == "PostSync" && result["status"] != "SyncFailed")
     }
 
     fn missing(&self, parts: &VersionParts) -> Option<MissingPart> {
@@ -197,6 +198,15 @@ impl ToolStatus<'_> {
     pub(super) fn is_refreshed(self) -> bool {
         let Some(state) = self.0.at(OPERATION) else { return false };
         state["retryCount"].is_number() && state["operation"]["retry"]["refresh"] == true
+    }
+
+    /// Whether it is out of sync only because it does not prune. Argo CD then starts no sync.
+    pub(super) fn only_needs_pruning(self) -> bool {
+        let mut differing =
+            self.list("/status/resources").iter().filter(|entry| entry["status"] == "OutOfSync").peekable();
+        self.0.text("/status/sync/status") == Some("OutOfSync")
+            && differing.peek().is_some()
+            && differing.all(|entry| entry["requiresPruning"] == true)
     }
 
     pub(super) fn is_automated(self) -> bool {

@@ -4,12 +4,14 @@
 //! |---|---|
 //! | `status` | the revisions that Flux or Argo CD has attempted and applied |
 //! | `activity`, `argo_cd`, `flux` | what the tool is doing now, and why it cannot deploy |
+//! | `position` | how far the tool has come in the repository |
 //! | `hooks` | the pods that wait for the verdict, and the settings with which they do harm |
 
 mod activity;
 mod argo_cd;
 mod flux;
 mod hooks;
+mod position;
 mod status;
 
 use crate::api::names::AGENT_LABEL;

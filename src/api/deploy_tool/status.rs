@@ -81,9 +81,11 @@ impl ToolStatus<'_> {
 
     /// The revisions that the cluster has completely.
     pub(crate) fn applied(self) -> Vec<ToolRevision> {
-        if !self.is_in_sync() {
-            return Vec::new();
-        }
+        if self.is_in_sync() { self.compared() } else { Vec::new() }
+    }
+
+    /// The revisions that it has compared with the cluster.
+    pub(super) fn compared(self) -> Vec<ToolRevision> {
         self.revisions(if self.is_helm_release() { &REQUESTED } else { &APPLIED })
     }
 

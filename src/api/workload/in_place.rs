@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::followed::FollowedDeployment;
-use super::{PodSource, VersionSource, WorkloadKind, WorkloadOwner};
+use super::{PodSource, RolloutMode, VersionSource, WorkloadKind, WorkloadOwner};
 use crate::api::reader::SpecReader;
 use crate::object::{Kind, Object, non_null};
 
@@ -81,11 +81,7 @@ impl WorkloadKind for InPlaceWorkload {
     }
 }
 
-pub(crate) fn is_in_place(agent: &Object) -> bool {
-    InPlaceWorkload.is_selected_by(agent.spec())
-}
-
 /// Whether Serin also checks the app's other workloads, and the releases that start no rollout.
 pub(crate) fn checks_release(agent: &Object) -> bool {
-    is_in_place(agent) || agent.spec()["workloadRef"]["follow"]["checkRelease"] == true
+    agent.spec()["workloadRef"]["follow"][RolloutMode::of(agent).check_field()] == true
 }

@@ -12,6 +12,7 @@ mod deployment;
 mod floating_tags;
 mod followed;
 mod in_place;
+mod mode;
 mod omnia;
 mod pod_template;
 mod properties;
@@ -38,7 +39,8 @@ pub(crate) use floating_tags::{
     ImagePins, floating_tags, has_pulled, helper_tags, third_party_tags, unpinnable_images,
 };
 pub(crate) use followed::{STABLE_SUFFIX, followed_deployment, has_traffic_gate, referenced_kind, revert_paths};
-pub(crate) use in_place::{STATEFUL_SET, TESTED_KINDS, checks_release, is_in_place};
+pub(crate) use in_place::{STATEFUL_SET, TESTED_KINDS, checks_release};
+pub(crate) use mode::RolloutMode;
 pub(crate) use pod_template::{
     CONTAINER_LISTS, ISTIO_VOLUMES, NO_NODE_FILES, account_of, below_baseline, containers, images_of, main_container,
     rights_on_node, template_in,
@@ -200,4 +202,9 @@ pub(crate) fn deployment_keys(agent: &Object) -> [ObjectKey; 2] {
 
 pub(crate) fn stable_name(agent: &Object) -> String {
     workload_kind(agent).stable_name(agent.name())
+}
+
+/// The workload of another tool whose own pods get the tests of an `agent`.
+pub(crate) fn tested_workload(agent: &Object) -> Option<ObjectKey> {
+    if RolloutMode::of(agent).runs_pods() { None } else { followed_deployment(agent) }
 }

@@ -11,7 +11,7 @@ use crate::cli::exit::{ExitStatus, Failure};
 use crate::ids::CommitSha;
 use crate::report::status::{AgentCondition, RolloutStatus};
 use crate::rollout::state::followed::DeployRecord;
-use crate::rollout::status::released::WORKLOAD_JUST_CHANGED;
+use crate::rollout::status::verdict::released::WORKLOAD_JUST_CHANGED;
 
 impl AgentInGit {
     /// Checks that the rollout in progress is for the newest version. For a followed Deployment,
@@ -103,7 +103,7 @@ mod tests {
     use super::*;
     use crate::cli::commit::tests::agent;
     use crate::ids::{Digest, RolloutId};
-    use crate::rollout::status::released::JUST_CHANGED;
+    use crate::rollout::status::verdict::released::JUST_CHANGED;
 
     const FIRST: &str = "1111111111111111";
     const HOTFIX: &str = "2222222222222222";

@@ -3,7 +3,7 @@
 use crate::api::AgentRuntime;
 use crate::api::analysis::RolloutAnalysis;
 use crate::api::analysis::coverage::not_checked;
-use crate::api::workload::is_in_place;
+use crate::api::workload::RolloutMode;
 use crate::object::{Kind, Object, ObjectKey};
 
 /// `None` also if `find` lacks a template.
@@ -13,8 +13,6 @@ pub(crate) fn gaps_of(agent: &Object, find: impl Fn(&ObjectKey) -> Option<Object
         let template = find(&ObjectKey::new(Kind::ROLLOUT_ANALYSIS, agent.namespace(), &step.template))?;
         metrics.extend(RolloutAnalysis::read(&template).ok()?.metrics);
     }
-    if is_in_place(agent) {
-        metrics.retain_mut(|metric| metric.measure_in_place().is_ok());
-    }
+    metrics.retain_mut(|metric| metric.adapt_to(RolloutMode::of(agent)).is_ok());
     not_checked(&metrics)
 }

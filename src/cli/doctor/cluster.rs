@@ -12,7 +12,7 @@ use super::report::DoctorCheck;
 use super::{conversations, crds, rights, routers, sessions};
 use crate::api;
 use crate::api::names::sources_config;
-use crate::api::workload::{followed_deployment, is_in_place};
+use crate::api::workload::{RolloutMode, followed_deployment};
 use crate::clock::{Clock, SystemClock};
 use crate::cluster::api_server::{AccessRight, ApiServer, ApiServerOptions, Connection};
 use crate::cluster::{ClusterError, ClusterReader as _};
@@ -131,7 +131,7 @@ async fn examine(
         if !follows_any {
             needed.retain(|right| !rights::is_for_following(right, &added));
         }
-        if !agents.is_empty() && agents.iter().all(|agent| is_in_place(agent)) {
+        if !agents.is_empty() && !agents.iter().any(|agent| RolloutMode::of(agent).runs_pods()) {
             needed.retain(|right| !rights::writes_workload(right));
         }
         let missing = match &tenant {

@@ -10,7 +10,7 @@ use futures::{StreamExt as _, stream};
 use super::report::DoctorCheck;
 use crate::api::analysis::conversation::{ConversationQuery, Pricing};
 use crate::api::analysis::placeholders::BuiltInArguments;
-use crate::api::workload::service_hosts;
+use crate::api::workload::{service_hosts, tested_workload};
 use crate::chain::Chain;
 use crate::cluster::ClusterReader;
 use crate::measure::conversation::Responder;
@@ -115,6 +115,7 @@ async fn examine(
     let request = ConversationRequest {
         suspect: None,
         service_hosts: service_hosts(live),
+        tested_workload: tested_workload(live),
         prices: [pricing.clone(), pricing],
         protocol: query.protocol_of(live)?,
         config_map: get_any(query.config_map(&agent.namespace)).await?,

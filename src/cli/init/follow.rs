@@ -10,13 +10,13 @@ use super::InitArgs;
 use super::choice::{choose_deployment, choose_paths, choose_service};
 use super::plan::{InitPlan, PlannedCheck};
 use super::quality_gate::{RunningApp, TestSubject};
-use super::rerun;
-use super::surroundings::{read_live, source_of_clone, tool_namespaces, with_mesh_of_repository};
+use super::surroundings::{is_serin_absent, read_live, source_of_clone, tool_namespaces, with_mesh_of_repository};
+use super::{rerun, to_in_place};
 use crate::api::deploy_tool::DeployTool;
 use crate::api::names::{REVISION_ANNOTATION, WORKLOAD_LABEL};
 use crate::api::siblings::workload_name;
 use crate::api::workload::{
-    AUTOSCALER_KINDS, STATEFUL_SET, account_of, floating_tags, is_in_place, service_key, stable_name, unpinnable_images,
+    AUTOSCALER_KINDS, RolloutMode, STATEFUL_SET, account_of, floating_tags, service_key, stable_name, unpinnable_images,
 };
 use crate::cli::common::connect::connection;
 use crate::cli::common::exit::{ExitStatus, Failure, usage};
@@ -31,7 +31,6 @@ use crate::settings::{Environment, GivenSettings};
 use crate::setup::advice::{helm_arguments, install_steps, pre_stop_note, two_version_notes};
 use crate::setup::agent::{RolloutPace, SCALED_PODS, agent_files, first_share};
 use crate::setup::files::{PlannedFile, file_with, in_directory, kinds_in, plain_objects, refuse_existing};
-use crate::setup::in_place;
 use crate::setup::istio::IngressSetup;
 use crate::setup::layout::{OWN_DIRECTORY, below, files_in};
 use crate::setup::policies::bypass_policies;
@@ -39,6 +38,7 @@ use crate::setup::repository::{TeamRepository, image_of};
 use crate::setup::revert_paths::ProposedPaths;
 use crate::setup::source::{FIRST_SOURCE, NewSource};
 use crate::setup::values::{ListedSource, SerinValues, SourceNeeds, TokenAccess, VALUES_FILE};
+use crate::setup::{SetupError, in_place};
 use crate::text::{names_data_store, some_of};
 
 pub(super) fn plan(
@@ -68,7 +68,11 @@ pub(super) fn plan(
     let mut values = SerinValues::read_or_new(installed.as_deref())?;
     let origin = source_of_clone(team.root, &agent.namespace);
     let existing = values.plain_source_in(&origin.repo);
-    let installation = if existing.is_some() {
+    // The values can be left from a trial with `serin eval`.
+    let is_absent = installed.is_some() && args.rendered.is_none() && is_serin_absent(given, environment);
+    let installation = if is_absent {
+        Installed::No
+    } else if existing.is_some() {
         Installed::WithSource
     } else if installed.is_some() {
         Installed::WithoutSource
@@ -106,6 +110,14 @@ pub(super) fn plan(
         let stable = ObjectKey::new(Kind::DEPLOYMENT, &agent.namespace, stable_name(&app.manifest));
         let owner = known.iter().find(|object| object.key() == stable).map_or(app.deployment, AsRef::as_ref);
         return rerun::plan(&TestSubject { owner, ..subject }, args, &of_source);
+    }
+    if args.in_place && is_absent && has_own_values && to_in_place::is_canary_agent(&of_source, &agent)? {
+        let next_steps = steps_in_place(app.deployment, &file, installation, access);
+        return to_in_place::plan(team.root, &of_source, agent, values, source, next_steps);
+    }
+    if args.in_place && to_in_place::is_canary_agent(&of_source, &agent)? {
+        let why = format!("agent \"{agent}\" already exists with canaries, so nothing was written");
+        return Err(Failure::from(SetupError::Refused { why, hint: to_in_place::BY_HAND }));
     }
     refuse_existing(team.root, [&file])?;
     let quality_gate = args.quality_gate.discover(&subject)?;
@@ -279,7 +291,7 @@ impl<'a> FoundApp<'a> {
         let part = |field: &str| {
             to_yaml(&json!({field: self.manifest.spec()[field]})).map(|text| text.trim_end().replace('\n', "\n  "))
         };
-        if is_in_place(&self.manifest) {
+        if !RolloutMode::of(&self.manifest).runs_pods() {
             return part("workloadRef");
         }
         Ok(format!("{}\n  {}", part("workloadRef")?, part("runtime")?))

@@ -21,6 +21,7 @@ mod plan;
 mod quality_gate;
 mod rerun;
 mod surroundings;
+mod to_in_place;
 
 use std::path::{Path, PathBuf};
 

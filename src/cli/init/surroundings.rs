@@ -12,7 +12,7 @@ use crate::cli::common::connect::{cluster_failure, connect, connection, with_clu
 use crate::cli::common::exit::Failure;
 use crate::cli::common::runtime::single_thread_runtime;
 use crate::cli::common::user_git::{read_git, user_git};
-use crate::cluster::ClusterReader;
+use crate::cluster::{ClusterError, ClusterReader};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::agent::neighbours::add_listed;
 use crate::reconcile::follow::live::applier_of;
@@ -53,6 +53,17 @@ pub(super) fn read_live(
         add_mesh(&cluster, namespace, &mut neighbours).await;
         Ok(neighbours)
     }))
+}
+
+/// Whether the cluster is known to lack the CRD that each installation of Serin has.
+pub(super) fn is_serin_absent(given: &GivenSettings, environment: &Environment) -> bool {
+    let Ok(runtime) = single_thread_runtime() else { return false };
+    let is_absent = with_cluster_timeout(async {
+        let cluster = connect(&connection(given, environment)).await?;
+        let listed = cluster.list(&Kind::AGENT_ROLLOUT, Some(cluster.default_namespace())).await;
+        Ok(matches!(listed, Err(ClusterError::NotServed { .. })))
+    });
+    runtime.block_on(is_absent).unwrap_or(false)
 }
 
 /// The releases that apply these `deployments`, and their parents.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 use std::rc::Rc;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use jiff::{SignedDuration, Timestamp};
 use rayon::prelude::*;
@@ -20,28 +20,42 @@ use crate::cli::{abort, promote, resume, retry};
 use crate::clock::Clock as _;
 use crate::ids::AgentKey;
 use crate::object::{Object, ObjectKey};
+use crate::report::view::AgentView;
 use crate::rollout::state::recorded::RolloutState;
 use crate::simulation::Simulation;
 
 #[derive(Default)]
-struct Suggestions {
+pub(crate) struct Suggestions {
+    /// How much longer than [`STATUS_DELAY`] faults can delay a status.
+    pub(crate) fault_delay: SignedDuration,
     /// The manifests of the agent, newest first.
     manifests: Vec<Object>,
-    working: BTreeSet<String>,
+    pub(crate) working: BTreeSet<String>,
     /// The errors in the last state, each with its beginning and its page.
     failing: BTreeMap<String, (Timestamp, String)>,
     /// Those that have outlasted [`STATUS_DELAY`].
-    lasting: BTreeMap<String, String>,
+    pub(crate) lasting: BTreeMap<String, String>,
 }
 
 /// For this long, the message of an agent can be about its previous state.
 const STATUS_DELAY: SignedDuration = SignedDuration::from_secs(3);
 
+static COMMANDS: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(r"serin (abort|promote|resume|retry)(?: \w\S*/[\w-]+)?( --accept| --after-tests)?").unwrap()
+});
+
+/// What `serin status AGENT` prints before its tables.
+pub(crate) fn first_lines(view: &AgentView, now: Timestamp) -> String {
+    render_page(view, now).split("\n\n").next().unwrap().to_owned()
+}
+
 impl Suggestions {
-    fn try_all(&mut self, simulation: &Simulation, key: &AgentKey, commands: &Regex) {
+    /// Tries the commands of `serin status`, and those in the text of `other` presentations.
+    pub(crate) fn try_all(&mut self, simulation: &Simulation, key: &AgentKey, other: &str) {
         let now = simulation.clock.now();
         let before = std::mem::take(&mut self.failing);
-        let lasting = before.iter().filter(|(_, (since, _))| now.duration_since(*since) > STATUS_DELAY);
+        let lasting =
+            before.iter().filter(|(_, (since, _))| now.duration_since(*since) > STATUS_DELAY + self.fault_delay);
         self.lasting.extend(lasting.map(|(error, (_, page))| (error.clone(), page.clone())));
 
         let Some(loaded) = simulation.controller.sources.iter().find_map(|source| source.loaded()) else { return };
@@ -54,7 +68,7 @@ impl Suggestions {
         if simulation.repository.tip(&simulation.branch).as_ref() != Some(&loaded.commit) {
             return;
         }
-        let page = render_page(&view, now);
+        let page = render_page(&view, now) + other;
         // A command reads the pods of stable from git's history, which this test lacks.
         let live = simulation.cluster.live(&ObjectKey::agent(key)).unwrap();
         let recorded = simulation.cluster.live(&ObjectKey::agent_rollout(key));
@@ -71,7 +85,7 @@ impl Suggestions {
             has_unrecorded_commit: false,
             revert: None,
         };
-        for found in commands.captures_iter(&page) {
+        for found in COMMANDS.captures_iter(&page) {
             let command = format!("{}{}", &found[1], found.get(2).map_or("", |flag| flag.as_str()));
             let planned = match command.as_str() {
                 "abort" => abort::plan(&agent),
@@ -94,12 +108,9 @@ impl Suggestions {
 
 /// The commands that have worked in a scenario, and the errors of the others.
 fn suggestions_in(file: &Path) -> (BTreeSet<String>, Vec<String>) {
-    let commands =
-        Regex::new(r"serin (abort|promote|resume|retry)(?: \w\S*/[\w-]+)?( --accept| --after-tests)?").unwrap();
     let seen = Rc::new(RefCell::new(Suggestions::default()));
     let shared = Rc::clone(&seen);
-    let observer =
-        move |simulation: &Simulation, key: &AgentKey| shared.borrow_mut().try_all(simulation, key, &commands);
+    let observer = move |simulation: &Simulation, key: &AgentKey| shared.borrow_mut().try_all(simulation, key, "");
     timeline(file, &fs::read_to_string(file).unwrap(), Some(Box::new(observer))).unwrap();
     let Suggestions { working, failing, mut lasting, .. } = seen.take();
     lasting.extend(failing.into_iter().map(|(error, (_, page))| (error, page)));

@@ -11,7 +11,7 @@ use crate::cli::common::connect::{cluster_failure, connection, with_cluster_time
 use crate::cli::common::daemons::SerinStates;
 use crate::cli::common::selection::Selection;
 use crate::cli::exit::Failure;
-use crate::cli::status::Shown;
+use crate::cli::status::{Shown, answers};
 use crate::clock::{Clock, SystemClock};
 use crate::cluster::api_server::{ApiServer, ApiServerOptions};
 use crate::cluster::{Cluster, ClusterError, ClusterReader as _};
@@ -54,7 +54,7 @@ impl LiveAgents {
             if let Shown::Agent(view) = &mut agents.shown
                 && let (Some(counts), AgentKey { namespace, name }) = (&mut view.pods, &view.status.agent)
                 && let Ok(Some(live)) = server.get(&ObjectKey::agent(&view.status.agent)).await
-                && !view.status.is_in_place()
+                && view.status.mode().runs_pods()
                 && let Ok(pods) =
                     server.list_labelled(&Kind::POD, Some(namespace), (workload_kind(&live).pod_label(), name)).await
             {
@@ -113,6 +113,7 @@ impl LiveAgents {
         let agent = agent.expect("it is live or missing");
         let mut view = AgentView::of_cluster(agent, &objects, now);
         view.add_failure(serin.problem_of(selected));
+        view.answers = answers::commands(agent, &view.status, serin.source_of(agent));
         if view.pods.is_some_and(|pods| pods.total().ready < pods.total().wanted) {
             let label = (workload_kind(agent).pod_label(), agent.name());
             match cluster.list_labelled(&Kind::POD, Some(agent.namespace()), label).await {

@@ -5,6 +5,7 @@ use jiff::Timestamp;
 use crate::api::conditions::Reason;
 use crate::api::names::candidate_deployment;
 use crate::decision::RollbackReason;
+use crate::report::statements::statement_lines;
 use crate::report::status::AgentStatus;
 use crate::report::times::moment;
 use crate::report::view::AgentView;
@@ -12,19 +13,23 @@ use crate::rollout::PhaseName;
 use crate::rollout::state::candidates::RejectedCandidate;
 use crate::rollout::state::followed::DeployRecord;
 use crate::rollout::status::details::RevertState;
-use crate::text::{counted, one_line, without_controls};
+use crate::text::{counted, without_controls};
+
+/// The longest label, and the spaces after it.
+const LABEL_WIDTH: usize = 12;
 
 pub(super) fn lead(view: &AgentView, now: Timestamp) -> Vec<[String; 2]> {
     let status = &view.status;
     let mut rows = vec![("agent", status.agent.to_string()), ("status", view.health.to_string())];
     rows.extend(traffic(view).map(|traffic| ("traffic", traffic)));
-    let rejected = status.last_rejection();
+    let rejected = status.current_rejection();
     if let Some(rejected) = rejected {
         let name = rejected.candidate.name();
         rows.push(("rejected", format!("{name} ({}), {}", rejected.reason, moment(rejected.at, now))));
         rows.push(("why", rejected.cause().to_owned()));
     }
     rows.push(("message", status.without_rejection(&status.message)));
+    rows.extend(status.details.warnings.iter().map(|warning| ("warning", warning.clone())));
     let mut next = Vec::from_iter(view.next.as_ref().map(|next| match next.at {
         Some(at) => format!("{}: {}", moment(at, now), next.what),
         None => next.what.clone(),
@@ -33,17 +38,17 @@ pub(super) fn lead(view: &AgentView, now: Timestamp) -> Vec<[String; 2]> {
     for (index, step) in next.into_iter().enumerate() {
         rows.push((if index == 0 { "next" } else { "" }, step));
     }
-    if !view.has_history && rejected.and_then(|it| it.explanation.as_ref()).is_some_and(|it| it.has_cases) {
-        let agent = &status.agent;
-        rows.push((
-            "answers",
-            format!(
-                "on Serin's web page, or if it writes a status branch: git fetch && serin status {agent} --from-git"
-            ),
-        ));
+    let mut lines = Vec::new();
+    for (label, text) in rows {
+        for (index, line) in statement_lines(&text, LABEL_WIDTH).into_iter().enumerate() {
+            lines.push([if index == 0 { label } else { "" }.to_owned(), line]);
+        }
     }
-    rows.retain(|(_, text)| !text.is_empty());
-    rows.into_iter().map(|(label, text)| [label.to_owned(), without_controls(&one_line(&text))]).collect()
+    // People copy these commands, so they stay on one line each.
+    for (index, line) in view.answers.iter().filter(|_| !view.has_history).enumerate() {
+        lines.push([if index == 0 { "answers" } else { "" }.to_owned(), without_controls(line)]);
+    }
+    lines
 }
 
 /// Which pods get the requests of users. `None`: the message says why none may answer them.
@@ -57,7 +62,7 @@ fn traffic(view: &AgentView) -> Option<String> {
     if status.stable_version.is_none() || status.has_outage() || view.pods.is_some_and(|pods| pods.total().ready == 0) {
         return None;
     }
-    if status.is_in_place() {
+    if !status.mode().runs_pods() {
         return Some("your workload's own pods; in place, users get each release before its tests".to_owned());
     }
     let split = match status.rollout.as_ref().map_or(0, |rollout| rollout.delivered_weight.percent()) {
@@ -77,8 +82,8 @@ fn after_rejection(status: &AgentStatus, rejected: &RejectedCandidate) -> Vec<St
         return steps;
     }
     if status.deploy_record().is_some_and(DeployRecord::is_reverted) {
-        steps.push("git pull, and deploy the revert unless your tool does that".to_owned());
-    } else if status.is_in_place() && matches!(status.details.revert, Some(RevertState::Blocked { .. })) {
+        steps.push("run git pull, and deploy the revert commit unless your tool does".to_owned());
+    } else if !status.mode().pushes_reverts() && matches!(status.details.revert, Some(RevertState::Blocked { .. })) {
         steps.push("to go back, merge or commit the revert, and deploy it".to_owned());
     }
     let has_failed = matches!(rejected.reason, RollbackReason::AnalysisFailed | RollbackReason::PodUnhealthy);
@@ -92,7 +97,7 @@ fn after_rejection(status: &AgentStatus, rejected: &RejectedCandidate) -> Vec<St
     if status.can_retry() {
         steps.push(format!("to try the same version again: serin retry {agent}"));
         let needs_logs = explanation.is_some_and(|explanation| !explanation.has_cases && !explanation.is_of_other_pods);
-        if needs_logs && !status.is_in_place() {
+        if needs_logs && status.mode().runs_pods() {
             let logs = format!("kubectl -n {} logs deploy/{}", agent.namespace, candidate_deployment(&agent.name));
             steps.push(format!("during that retry, to read its logs: {logs}"));
         }

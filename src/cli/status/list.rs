@@ -42,7 +42,7 @@ fn cells(view: &AgentView, now: Timestamp) -> [String; 10] {
 /// The message, with the cause of the last rejection in the place of its details.
 fn message(status: &AgentStatus) -> String {
     let rest = status.without_rejection(&status.message);
-    match status.last_rejection().filter(|_| rest != status.message) {
+    match status.current_rejection().filter(|_| rest != status.message) {
         Some(rejected) if rest.is_empty() => rejected.summary(),
         Some(rejected) => format!("{rest}; {}", rejected.summary()),
         None => rest,

@@ -3,7 +3,8 @@
 //! It reads the cluster or the status branch, and does not need the daemon.
 
 #[cfg(test)]
-mod advice_tests;
+pub(crate) mod advice_tests;
+mod answers;
 mod cluster;
 mod current;
 mod lead;

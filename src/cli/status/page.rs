@@ -6,11 +6,11 @@ use jiff::Timestamp;
 
 use super::lead::lead;
 use crate::report::history::MetricHistory;
-use crate::report::rejection::SEE_ABOVE;
+use crate::report::statements::statement_lines;
 use crate::report::status::AgentStatus;
 use crate::report::times::{absolute, moment, span};
 use crate::report::view::AgentView;
-use crate::report::{DecisionView, PodCounts, RolloutOutcome, StepState, StepView};
+use crate::report::{AgentCondition, DecisionView, PodCounts, RolloutOutcome, StepState, StepView};
 use crate::rollout::PhaseName;
 use crate::rollout::state::cases::QuotedAnswers;
 use crate::rollout::state::followed::DeployRecord;
@@ -22,8 +22,8 @@ use crate::text::{counted, one_line, render_columns, without_controls};
 /// has all.
 const MAX_ROWS: usize = 5;
 
-/// A shorter message is quicker to read again than to look up.
-const MAX_REPEATED: usize = 40;
+/// The spaces before the message of a condition.
+const CONDITION_PADDING: usize = 11;
 
 pub(super) fn render_page(view: &AgentView, now: Timestamp) -> String {
     let mut page = render_columns(&head(view, now));
@@ -62,7 +62,7 @@ pub(super) fn render_page(view: &AgentView, now: Timestamp) -> String {
         view.decisions.iter().take(MAX_ROWS).map(|decision| decision_cells(view, decision, now)).collect();
     let title = if view.has_history { "DECISIONS" } else { "LAST DECISION (--from-git shows the history)" };
     section(title, render_columns(&decisions));
-    let last = view.status.last_rejection();
+    let last = view.status.current_rejection();
     let rejected = view.status.state.iter().flat_map(|state| state.rejected.iter().rev());
     let rejected = rejected.filter(|rejected| Some(*rejected) != last).take(MAX_ROWS).map(|rejected| {
         let decision = view.decisions.iter().find(|decision| decision.rollout == rejected.rollout);
@@ -73,25 +73,23 @@ pub(super) fn render_page(view: &AgentView, now: Timestamp) -> String {
     });
     let title = if last.is_some() { "EARLIER REJECTED CANDIDATES" } else { "REJECTED CANDIDATES" };
     section(title, render_columns(&rejected.collect::<Vec<_>>()));
-    let conditions = view.status.relevant_conditions().map(|condition| {
-        let message = said_once(&view.status, &condition.message);
-        ["  ".to_owned() + &condition.kind, condition.status.clone(), condition.reason.clone(), message]
-    });
-    section("CONDITIONS", render_columns(&conditions.collect::<Vec<_>>()));
+    section("CONDITIONS", render_columns(&condition_rows(&view.status)));
     page
 }
 
-/// The `message` of a condition, unless the first lines of the page have it.
-fn said_once(status: &AgentStatus, message: &str) -> String {
-    let rest = status.without_rejection(message);
-    let is_shown = rest.len() > MAX_REPEATED && status.message.contains(&rest);
-    if is_shown || rest.is_empty() && !message.is_empty() {
-        SEE_ABOVE.to_owned()
-    } else if rest != message {
-        format!("{SEE_ABOVE} {rest}")
-    } else {
-        rest
+/// The conditions, with one statement of their messages in each row.
+fn condition_rows(status: &AgentStatus) -> Vec<[String; 4]> {
+    let conditions = Vec::from_iter(status.relevant_conditions());
+    let width = |cell: fn(&AgentCondition) -> &String| conditions.iter().map(|it| cell(it).len()).max().unwrap_or(0);
+    let indent = width(|it| &it.kind) + width(|it| &it.status) + width(|it| &it.reason) + CONDITION_PADDING;
+    let mut rows = Vec::new();
+    for condition in &conditions {
+        let mut lines = statement_lines(&status.said_once(&condition.message), indent).into_iter();
+        let first = lines.next().unwrap_or_default();
+        rows.push([format!("  {}", condition.kind), condition.status.clone(), condition.reason.clone(), first]);
+        rows.extend(lines.map(|line| [String::new(), String::new(), String::new(), line]));
     }
+    rows
 }
 
 /// The last section of the page: the pods that have restarted, and why.

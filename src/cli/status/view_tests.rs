@@ -163,7 +163,8 @@ fn a_rollout_is_shown_with_its_steps_pods_and_times() {
     agent       shop/support
     status      Degraded
     traffic     67% stable, 33% candidate
-    message     refused: no; step 3: pause 10m
+    message     refused: no
+                step 3: pause 10m
     next        2026-01-02 10:15:00 UTC (in 2m30s): status Degraded, unless the candidate's pods are available
     stable      1.0.0, 2/2 pods ready
     candidate   1.1.0, 1/2 pods ready
@@ -399,7 +400,8 @@ fn an_agent_at_rest_says_why_its_candidate_does_not_start() {
     status     Progressing
     traffic    100% stable
     rejected   support-pack 1.0.9 (pod unhealthy), 2026-01-01 09:00:00 UTC (25h ago)
-    message    Serin has not processed the latest change yet; candidate not started: PromptPack prod/a not found
+    message    Serin has not processed the latest change yet
+               candidate not started: PromptPack prod/a not found
     stable     1.0.0, 2/2 pods ready
 
     LAST DECISION (--from-git shows the history)

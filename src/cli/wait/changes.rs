@@ -2,13 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use std::path::Path;
 use std::sync::Arc;
 
 use crate::api::names::APPLIED_BY_ANNOTATION;
 use crate::api::version::content::VersionContent;
-use crate::api::workload::revert_paths;
-use crate::git::checkout::Checkout;
+use crate::api::workload::{followed_deployment, revert_paths};
 use crate::git::{Repository, RepositoryError};
 use crate::ids::{AgentKey, CommitSha, TreePath};
 use crate::manifest::load::load_file;
@@ -32,11 +30,10 @@ pub(super) struct ManifestReader {
 impl ManifestReader {
     /// Opens the source with all kinds allowed and without policies, because only the daemon knows
     /// the real ones. So this also reads manifests that the daemon would refuse.
-    pub(super) fn new(clone: &Path, record: &SourceRecord, commit: &CommitSha) -> Result<Self, RepositoryError> {
-        let checkout = Checkout::find(clone)?.at(commit.as_str())?.allow_missing();
+    pub(super) fn new(repository: Arc<dyn Repository>, record: &SourceRecord) -> Self {
         let mut options = SourceOptions::unrestricted("default", record.path.as_str());
         options.rules = record.rules(options.rules);
-        Ok(Self { source: Source::new(options, Arc::new(checkout)), loaded: BTreeMap::new() })
+        Self { source: Source::new(options, repository), loaded: BTreeMap::new() }
     }
 
     pub(super) fn repository(&self) -> &dyn Repository {
@@ -108,23 +105,42 @@ impl ManifestReader {
         Ok(loaded.desired.objects.keys().chain(&loaded.desired.invalid).filter_map(ObjectKey::as_agent).collect())
     }
 
-    /// The followed agents whose `revertPaths` differ from the `parent`, each with the last commit
-    /// that has changed them.
-    pub(super) async fn deployed_changes(
+    /// The agents that follow a workload of another tool, valid or not, with their `revertPaths`.
+    pub(super) async fn followed_agents(
         &mut self,
-        parent: &CommitSha,
         commit: &CommitSha,
-    ) -> Result<BTreeMap<ObjectKey, CommitSha>, RepositoryError> {
-        let (loaded, mut found) = (self.load(commit).await?, BTreeMap::new());
-        for (key, manifest) in loaded.desired.objects.iter().filter(|(key, _)| key.kind == Kind::AGENT_RUNTIME) {
-            let paths = RevertPaths::new(&self.source, &loaded, revert_paths(&manifest.object()));
-            if let Some(last) = paths.last_change(commit, Some(parent)).await?
-                && paths.changes(parent, commit).await?.files.is_none_or(|files| !files.is_empty())
+    ) -> Result<BTreeMap<AgentKey, Vec<TreePath>>, RepositoryError> {
+        let mut found = BTreeMap::new();
+        for agent in self.agents(commit).await? {
+            if let Some(manifest) = self.manifest(commit, &ObjectKey::agent(&agent)).await?
+                && followed_deployment(&manifest).is_some()
             {
-                found.insert(key.clone(), last.commit);
+                found.insert(agent, revert_paths(&manifest));
             }
         }
         Ok(found)
+    }
+
+    /// The last commit that has changed the `revertPaths` of an agent, if they differ from the `parent`.
+    pub(super) async fn last_change(
+        &mut self,
+        paths: &[TreePath],
+        parent: &CommitSha,
+        commit: &CommitSha,
+    ) -> Result<Option<CommitSha>, RepositoryError> {
+        let loaded = self.load(commit).await?;
+        let paths = RevertPaths::new(&self.source, &loaded, paths.to_vec());
+        let Some(last) = paths.last_change(commit, Some(parent)).await? else { return Ok(None) };
+        let differs = paths.changes(parent, commit).await?.files.is_none_or(|files| !files.is_empty());
+        Ok(differs.then_some(last.commit))
+    }
+
+    /// The files with the manifests that Serin applies at a `commit`.
+    pub(super) async fn own_files(&mut self, commit: &CommitSha) -> Result<BTreeSet<TreePath>, RepositoryError> {
+        let loaded = self.load(commit).await?;
+        let invalid =
+            loaded.desired.diagnostics.iter().filter(|it| it.is_error() && !it.is_foreign()).map(|it| &it.file);
+        Ok(loaded.desired.objects.values().map(|manifest| &manifest.file).chain(invalid).cloned().collect())
     }
 
     /// Whether a `later` commit has none of the `awaited` changes to the `revertPaths` of an agent.

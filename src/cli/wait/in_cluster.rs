@@ -9,8 +9,11 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use super::awaited::AwaitedCommits;
 use super::named_commit::{NamedCommit, unfetched_commit_note};
-use super::siblings::{REPORTING_TIME, unobserved_sibling};
+use super::other_files::FileReach;
+use super::siblings::unobserved_sibling;
+use super::tool_sync::{ArrivalReader, CommitArrival};
 use super::{WaitArgs, not_found};
 use crate::api::conditions::{ConditionType, Reason};
 use crate::api::workload::{TESTED_KINDS, checks_release, followed_deployment};
@@ -20,11 +23,13 @@ use crate::cli::common::selection::Selection;
 use crate::cli::common::switched_agent::SwitchedAgent;
 use crate::cli::exit::{ExitStatus, Failure, usage};
 use crate::cli::output::{print_note, print_result};
+use crate::ids::BranchName;
 use crate::object::{Object, ObjectKey};
 use crate::reconcile::follow::live::release_id;
-use crate::report::commit_result::ChangeResult;
-use crate::report::release_result::{AwaitedRelease, ReleaseWait, last_commit_note, recent_commits};
+use crate::report::release_result::{AwaitedRelease, ReleaseWait, UNOBSERVED, last_commit_note, recent_commits};
+use crate::report::wait::ChangeResult;
 use crate::rollout::input::deployed::ReleaseId;
+use crate::rollout::status::details::REPORTING_TIME;
 use crate::settings::{Environment, GivenSettings};
 use crate::text::one_line;
 
@@ -50,17 +55,34 @@ pub(super) fn run(
     SwitchedAgent::run(&selection, (given, environment), async |agent| {
         let mut seen = read(&agent).await?;
         let wait = ReleaseWait::new(awaited_release(&agent, &seen, args, commit.as_ref())?);
-        let mut poller =
-            VerdictPoller { agent: &agent, wait, commit: commit.as_ref(), change: None, trusts_at: started };
+        let mut poller = VerdictPoller {
+            agent: &agent,
+            wait,
+            commit: commit.as_ref(),
+            change: None,
+            later: None,
+            branch: None,
+            note: None,
+            trusts_at: started,
+        };
+        let mut unfetched = commit.as_ref();
         if seen.agent.as_deref().is_some_and(|live| may_hide_change(live, commit.as_ref())) {
-            poller.trusts_at += REPORTING_TIME;
+            poller.distrust_status();
         }
         let mut refusal = AgentRefusal { why: None, next_read: started };
         let mut shown = String::new();
         let mut is_failing = false;
         let mut applied_at = started;
         loop {
-            let mut result = poller.result(&mut seen).await?;
+            if let Some((commit, live)) = unfetched.zip(seen.agent.as_deref())
+                && !poller.awaits_fetch(commit, live, &selection).await
+            {
+                unfetched = None;
+            }
+            let mut result = match unfetched.filter(|_| seen.agent.is_some()) {
+                Some(commit) => ChangeResult::Pending(format!("waiting for Serin to fetch commit {:.7}", commit.hash)),
+                None => poller.result(&mut seen).await?,
+            };
             // New settings can end this refusal, so the wait goes on.
             if seen.agent.is_none()
                 && let ChangeResult::Pending(text) = &mut result
@@ -69,13 +91,13 @@ pub(super) fn run(
                 *text = format!("{text}: {why}");
             }
             let is_timed_out = args.timeout.is_some_and(|timeout| started.elapsed() >= timeout);
-            if matches!(result, ChangeResult::Live(_) | ChangeResult::Failed(_)) {
+            if matches!(result, ChangeResult::Live(_) | ChangeResult::WasLive(_) | ChangeResult::Failed(_)) {
                 if let Some(live) = seen.agent.as_deref()
                     && let Some(sibling) = unobserved_sibling(&agent, live).await
                 {
                     result = ChangeResult::Pending(format!("waiting for Serin to observe the change of {sibling}"));
                 } else if Instant::now() < poller.trusts_at && !is_timed_out {
-                    result = ChangeResult::Pending("waiting for Serin to observe this release".to_owned());
+                    result = ChangeResult::Pending(UNOBSERVED.to_owned());
                 }
             }
             // A hook gets `Replaced` at once if it has seen its release in progress.
@@ -104,10 +126,9 @@ pub(super) fn run(
                 if status == ExitStatus::TimedOut {
                     print_result("the release has no result yet, and the timeout is over")?;
                 }
-                if commit.is_none()
-                    && let Some(live) = seen.agent.as_deref()
-                    && let Some(note) =
-                        unfetched_commit_note(&environment.current_dir, live).or_else(|| last_commit_note(live, &shown))
+                let of_live =
+                    |live| unfetched_commit_note(&environment.current_dir, live).or_else(|| last_commit_note(live));
+                if let Some(note) = if commit.is_some() { poller.note } else { seen.agent.as_deref().and_then(of_live) }
                 {
                     print_note(&format!("note: {}", one_line(&note)));
                 }
@@ -129,15 +150,45 @@ pub(super) fn run(
 struct VerdictPoller<'a> {
     agent: &'a SwitchedAgent,
     wait: ReleaseWait,
-    /// `None`: the wait is for a live release.
+    /// `None`: the wait has found its release.
     commit: Option<&'a NamedCommit>,
     /// See [`NamedCommit::last_change`]. Only the agent has the `revertPaths`.
     change: Option<String>,
+    /// See [`NamedCommit::later_commits`].
+    later: Option<(AwaitedCommits, FileReach)>,
+    /// The branch that Serin follows.
+    branch: Option<BranchName>,
+    /// What the result may lack.
+    note: Option<String>,
     /// Until then, a verdict can be from before a change that does not show in the release.
     trusts_at: Instant,
 }
 
 impl VerdictPoller<'_> {
+    fn distrust_status(&mut self) {
+        self.trusts_at = Instant::now() + REPORTING_TIME.unsigned_abs();
+    }
+
+    /// Whether Serin lacks a change of its manifests in the `commit`. Its verdict would be that on
+    /// the earlier ones.
+    async fn awaits_fetch(&mut self, commit: &NamedCommit, live: &Object, selection: &Selection) -> bool {
+        let serin = read_states(self.agent, selection).await;
+        let Some(source) = serin.source_of(live) else {
+            if commit.changes_manifests() {
+                self.note =
+                    Some(format!("cannot check whether Serin has applied the manifests of commit {:.7}", commit.hash));
+            }
+            return false;
+        };
+        self.branch.clone_from(&source.branch);
+        let fetched = source.commit.as_ref().filter(|_| source.branch.is_some());
+        let is_behind = fetched.is_some_and(|fetched| commit.changes_manifests_since(fetched.as_str()));
+        if is_behind || commit.changes_manifests() {
+            self.distrust_status();
+        }
+        is_behind
+    }
+
     async fn result(&mut self, seen: &mut LiveRelease) -> Result<ChangeResult, Failure> {
         let (Some(commit), Some(live)) = (self.commit, seen.agent.as_deref()) else {
             return Ok(self.wait.result(seen.release.as_ref(), seen.agent.as_deref()));
@@ -146,20 +197,39 @@ impl VerdictPoller<'_> {
             change
         } else {
             let change = commit.last_change(live)?;
+            self.later = commit.later_commits(&change)?;
             self.wait = ReleaseWait::new(AwaitedRelease::Commit(change.clone()));
             self.change.insert(change)
         };
         let result = self.wait.result(seen.release.as_ref(), Some(live));
         let is_newest = recent_commits(live).first().is_some_and(|newest| newest.commit.as_str() == change);
-        let has_passed = matches!(result, ChangeResult::Live(_) | ChangeResult::WasLive(_));
         // A later retry replaces the verdict on the change.
         if is_newest && let Some(is_applied) = commit.has_applied_retry(change, live).filter(|_| result.is_failure()) {
             if !is_applied {
                 return Ok(ChangeResult::Pending("waiting for Serin to fetch the retry".to_owned()));
             }
-        } else if has_passed && is_newest && *change != commit.hash {
-            if commit.is_ahead_of_tool(self.agent, &seen.workload).await {
-                return Ok(ChangeResult::Pending(format!("waiting for your tool to deploy commit {:.7}", commit.hash)));
+        } else if let Some((awaited, reach)) = self.later.as_ref().filter(|_| !self.wait.is_commit_unknown(live)) {
+            let reader = ArrivalReader { cluster: &self.agent.server, awaited, branch: self.branch.as_ref() };
+            match with_cluster_timeout(async { Ok(reader.read(live, &result).await) }).await {
+                Ok(CommitArrival::Listed(listed)) => {
+                    self.wait = ReleaseWait::new(AwaitedRelease::Commit(listed.to_string()));
+                    self.commit = None;
+                    return Ok(self.wait.result(seen.release.as_ref(), Some(live)));
+                }
+                Ok(CommitArrival::Live) if checks_release(live) => self.distrust_status(),
+                Ok(CommitArrival::Live) => {}
+                Ok(CommitArrival::Behind(behind)) => return Ok(behind),
+                Ok(CommitArrival::Unknown) => {
+                    if *reach == FileReach::Possible {
+                        self.note = Some(format!(
+                            "this is the verdict on commit {change:.7}; it is unknown whether your tool has deployed \
+                             commit {:.7}, so after it has, omit --commit",
+                            commit.hash
+                        ));
+                    }
+                    return Ok(result);
+                }
+                Err(failure) => return Ok(ChangeResult::Pending(failure.text().to_owned())),
             }
         } else if !self.wait.is_commit_unknown(live) || !commit.is_named_by_tool(self.agent, &seen.workload).await {
             return Ok(result);
@@ -172,7 +242,7 @@ impl VerdictPoller<'_> {
                 "note: Serin does not list commit {:.7} yet; if it changes no pod, the verdict may be from before it",
                 commit.hash
             ));
-            self.trusts_at = Instant::now() + REPORTING_TIME;
+            self.distrust_status();
         }
         // The tool has the commit, so a release that is read now has it too.
         if let Ok(now) = read(self.agent).await
@@ -184,6 +254,11 @@ impl VerdictPoller<'_> {
         }
         Ok(ChangeResult::Pending("waiting for the verdict on the live release".to_owned()))
     }
+}
+
+/// Without the permission to read them, they are empty.
+async fn read_states(agent: &SwitchedAgent, selection: &Selection) -> SerinStates {
+    with_cluster_timeout(async { Ok(SerinStates::read(&agent.server, selection).await) }).await.unwrap_or_default()
 }
 
 struct LiveRelease {
@@ -223,8 +298,7 @@ struct AgentRefusal {
 impl AgentRefusal {
     async fn current(&mut self, agent: &SwitchedAgent, selection: &Selection) -> Option<&str> {
         if Instant::now() >= self.next_read {
-            let serin = with_cluster_timeout(async { Ok(SerinStates::read(&agent.server, selection).await) }).await;
-            self.why = serin.ok().and_then(|serin| serin.problem_of(&agent.key).map(str::to_owned));
+            self.why = read_states(agent, selection).await.problem_of(&agent.key).map(str::to_owned);
             self.next_read = Instant::now() + STATE_POLL;
         }
         self.why.as_deref()

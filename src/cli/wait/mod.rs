@@ -1,35 +1,51 @@
 //! `serin wait`: follows one commit to its result.
 //!
-//! It reads only git. The history of a status branch has all that Serin has seen, so the answer is
-//! the same during the rollout and long after it. `in_cluster` reads only the cluster instead.
+//! It reads only git. The history of a status branch has all that Serin has seen, so there is an
+//! answer long after the rollout. `in_cluster` reads the cluster instead. For a followed agent, both
+//! only find the right verdict; `rollout/status/verdict` decides it.
+//!
+//! | File | Contents |
+//! |---|---|
+//! | `replay`, `changes`, `awaited` | read the status branch, the manifests and the history |
+//! | `revert_paths`, `other_files` | find the verdict on the files that another tool deploys |
+//! | `in_cluster`, `named_commit`, `tool_sync`, `siblings` | do the same in the cluster |
 
+mod awaited;
 mod changes;
 mod in_cluster;
 mod named_commit;
+mod other_files;
 mod replay;
+mod revert_paths;
 mod siblings;
+#[cfg(test)]
+pub(crate) mod simulated;
+mod tool_sync;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
 use crate::cli::common::clone::{CloneDepth, UserClone};
+use crate::cli::common::connect::repository_failure;
 use crate::cli::common::recorded_sources::{Reach, with_recorded_settings};
 use crate::cli::common::runtime::single_thread_runtime;
 use crate::cli::common::selection::Selection;
 use crate::cli::common::status_branches::{named_branch, status_patterns};
 use crate::cli::exit::{ExitStatus, Failure, usage};
 use crate::cli::output::{print_note, print_result};
-use crate::git::checkout::MAIN_BRANCH;
+use crate::git::checkout::{Checkout, MAIN_BRANCH};
 use crate::ids::{BranchName, CommitSha, TreePath};
 use crate::report::ClusterRecord;
 use crate::report::applied::SourceRecord;
-use crate::report::commit_result::ChangeResult;
+use crate::report::wait::ChangeResult;
 use crate::settings::{Environment, GivenSettings, parse_seconds, setting_flags};
-use crate::text::one_line;
+use crate::text::{one_line, some_of};
 
-use replay::AwaitedSource;
+use awaited::AwaitedCommits;
+use replay::{AwaitedSource, RecordPlace};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -176,8 +192,16 @@ pub fn run(args: &WaitArgs, given: &GivenSettings, environment: &Environment) ->
                 print_result(&line)?;
             }
         }
-        if let Some((status, words)) = verdict(results.iter().map(|(_, result)| result), poll.is_timed_out()) {
+        if let Some((status, words)) = outcome(&results, &sources, poll.is_timed_out()) {
             print_result(&format!("commit {} {words}", commit.short()))?;
+            let unknown = BTreeSet::from_iter(sources.iter().flat_map(AwaitedSource::unknown_agents));
+            if status == ExitStatus::Ok && !unknown.is_empty() {
+                print_note(&format!(
+                    "note: the commit changes files outside of `revertPaths`, and it is unknown whether they change {}; \
+                     once your tool has deployed it, run `serin wait AGENT --in-cluster`",
+                    some_of(unknown)
+                ));
+            }
             if status == ExitStatus::TimedOut && !has_moved {
                 print_note(
                     "note: the status branch is out of date if Serin is down or cannot push; `serin status` reads the cluster",
@@ -293,11 +317,15 @@ async fn find_sources(
     {
         return Err(usage(format!("--since must name a commit before {}", commit.short())));
     }
+    let awaited = awaited_commits(clone, base, &commit)?;
     for AwaitedCluster { branch, record: cluster, sources: records } in clusters {
-        let name = cluster.as_ref().filter(|_| clusters.len() > 1).map(|it| format!(" in {}", it.cluster));
-        for (file, record) in records {
-            let place = (branch.clone(), file.clone(), name.clone().unwrap_or_default());
-            sources.extend(AwaitedSource::new(clone, place, record, (base.as_ref(), &commit)).await?);
+        let suffix = cluster.as_ref().filter(|_| clusters.len() > 1).map(|it| format!(" in {}", it.cluster));
+        for (file, record) in records.iter().filter(|(_, record)| has_commit(clone, record, &commit)) {
+            let suffix = suffix.clone().unwrap_or_default();
+            let place = RecordPlace { status_branch: branch.clone(), file: file.clone(), suffix };
+            let mut source = AwaitedSource::new(clone, place, record, &awaited).await?;
+            source.skipped().await?.iter().for_each(|change| print_note(&format!("warning: {change}")));
+            sources.push(source);
         }
     }
     if sources.is_empty() {
@@ -314,6 +342,19 @@ async fn find_sources(
     Ok((commit, sources))
 }
 
+fn awaited_commits(clone: &UserClone, base: Option<CommitSha>, commit: &CommitSha) -> Result<AwaitedCommits, Failure> {
+    let checkout =
+        Checkout::find(clone.root()).and_then(|found| found.at(commit.as_str())).map_err(repository_failure)?;
+    Ok(AwaitedCommits { repository: Arc::new(checkout.allow_missing()), base, commit: commit.clone() })
+}
+
+/// Whether the branch of a source has a `commit`.
+fn has_commit(clone: &UserClone, record: &SourceRecord, commit: &CommitSha) -> bool {
+    let branch = record.branch.iter().map(|branch| clone.tracking(branch.as_str()));
+    let mut tips = branch.chain(record.commit.iter().map(CommitSha::to_string));
+    tips.any(|tip| clone.read(&["merge-base", "--is-ancestor", "--", commit.as_str(), &tip]).is_ok())
+}
+
 fn text_of(result: &ChangeResult) -> &str {
     match result {
         ChangeResult::Pending(text)
@@ -327,11 +368,12 @@ fn text_of(result: &ChangeResult) -> &str {
 }
 
 /// The exit code and the last words. `None`: the wait goes on. A failure does not wait for others.
-fn verdict<'a>(
-    mut results: impl Iterator<Item = &'a ChangeResult> + Clone,
+fn outcome(
+    results: &[(String, ChangeResult)],
+    sources: &[AwaitedSource],
     is_timed_out: bool,
 ) -> Option<(ExitStatus, &'static str)> {
-    let has = |is_it: fn(&ChangeResult) -> bool| results.clone().any(is_it);
+    let has = |is_it: fn(&ChangeResult) -> bool| results.iter().any(|(_, result)| is_it(result));
     if has(ChangeResult::is_failure) {
         Some((ExitStatus::Findings, "has failed (see above)"))
     } else if has(|result| matches!(result, ChangeResult::Pending(_))) {
@@ -340,14 +382,14 @@ fn verdict<'a>(
         Some((ExitStatus::Replaced, "was replaced by a newer commit or another release"))
     } else if has(|result| matches!(result, ChangeResult::WasLive(_))) {
         Some((ExitStatus::Ok, "was live"))
-    } else {
+    } else if !results.is_empty() {
+        Some((ExitStatus::Ok, "is live"))
+    } else if sources.iter().any(AwaitedSource::has_unchanged) {
         Some((
             ExitStatus::Ok,
-            if results.next().is_some() {
-                "is live"
-            } else {
-                "changes no manifests that Serin applies; for earlier commits of a push, add --since"
-            },
+            "is deployed, and changes no pods of an agent; for earlier commits of a push, add --since",
         ))
+    } else {
+        Some((ExitStatus::Ok, "changes no manifests that Serin applies; for earlier commits of a push, add --since"))
     }
 }

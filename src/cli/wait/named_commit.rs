@@ -1,10 +1,11 @@
 //! The commit in `serin wait --in-cluster --commit`. Only a clone can resolve a name like `HEAD`.
 
-use std::collections::BTreeSet;
 use std::path::Path;
 
+use super::awaited::{AwaitedCommits, GitLog as _};
 use super::not_found;
-use crate::api::deploy_tool::{ToolPhase, ToolRevision, ToolStatus, VersionParts};
+use super::other_files::FileReach;
+use crate::api::deploy_tool::{ToolRevision, ToolStatus};
 use crate::api::names::{RETRY_ANNOTATION, REVISION_ANNOTATION};
 use crate::api::workload::revert_paths;
 use crate::cli::common::clone::{UserClone, literal};
@@ -12,6 +13,7 @@ use crate::cli::common::switched_agent::SwitchedAgent;
 use crate::cli::exit::{Failure, usage};
 use crate::cli::output::print_note;
 use crate::decision::by_hand::ManualOutcome;
+use crate::ids::{CommitSha, TreePath};
 use crate::object::{Object, ObjectKey};
 use crate::reconcile::follow::live::applier_of;
 use crate::report::release_result::recent_commits;
@@ -84,19 +86,40 @@ impl NamedCommit {
         Some(agent.annotation(RETRY_ANNOTATION).is_some_and(|rollout| added.contains(rollout)))
     }
 
-    /// Whether Flux or Argo CD is known to lack this commit. It can change the pods from outside of
-    /// `revertPaths`, for example in a shared base.
-    pub(super) async fn is_ahead_of_tool(&self, agent: &SwitchedAgent, key: &ObjectKey) -> bool {
-        let (Some(clone), Ok(Some(deployment))) = (&self.clone, agent.get(key).await) else { return false };
-        let Some(release) = applier_of(&agent.server, &deployment, &[]).await else { return false };
-        let tool = ToolStatus(&release);
-        let revisions = if tool.is_in_sync() { tool.applied() } else { tool.attempted() };
-        let parts = VersionParts { deployment: key.clone(), config_maps: BTreeSet::new(), has_hook: false };
-        let is_applying = tool.activity(&parts).phase == ToolPhase::Applying;
-        // Another source of an Application can be pinned to an earlier commit.
-        let hashes = Vec::from_iter(revisions.iter().filter_map(ToolRevision::hash));
-        let has_it = hashes.iter().any(|hash| is_ancestor(clone, &self.hash, hash));
-        if has_it { is_applying } else { hashes.iter().any(|hash| is_ancestor(clone, hash, &self.hash)) }
+    /// The commits after the last `change` of `revertPaths`, if a tool may deploy their files, for
+    /// example shared values.
+    pub(super) fn later_commits(&self, change: &str) -> Result<Option<(AwaitedCommits, FileReach)>, Failure> {
+        let Some(clone) = self.clone.as_ref().filter(|_| change != self.hash) else { return Ok(None) };
+        let change = CommitSha::new(change);
+        let commit = CommitSha::new(&self.hash);
+        let manifests = self.manifest_files();
+        let files = clone.changed_files(&change, &commit)?;
+        let reach = files.iter().filter(|file| !manifests.contains(file)).map(FileReach::of).max();
+        let Some(reach) = reach.filter(|reach| *reach > FileReach::Never) else { return Ok(None) };
+        Ok(Some((super::awaited_commits(clone, Some(change), &commit)?, reach)))
+    }
+
+    /// The files with Serin's manifests. The cluster does not say where its agents come from.
+    fn manifest_files(&self) -> Vec<TreePath> {
+        let pattern = "^kind: *[\"']?(AgentRuntime|RolloutAnalysis)";
+        let arguments = ["grep", "-l", "-z", "-E", pattern, &self.hash, "--", "*.yaml", "*.yml"];
+        let found = self.clone.as_ref().and_then(|clone| clone.read(&arguments).ok()).unwrap_or_default();
+        found.split_terminator('\0').filter_map(|name| Some(TreePath::new(name.split_once(':')?.1))).collect()
+    }
+
+    /// Whether this commit changes one of Serin's manifests.
+    pub(super) fn changes_manifests(&self) -> bool {
+        self.changes_manifests_since(&format!("{}^", self.hash))
+    }
+
+    /// The same for all commits after an `earlier` one.
+    pub(super) fn changes_manifests_since(&self, earlier: &str) -> bool {
+        let Some(clone) = self.clone.as_ref().filter(|clone| is_ancestor(clone, earlier, &self.hash)) else {
+            return false;
+        };
+        let Some(earlier) = super::resolve(clone, earlier) else { return false };
+        let changed = clone.changed_files(&earlier, &CommitSha::new(&self.hash)).unwrap_or_default();
+        !changed.is_empty() && self.manifest_files().iter().any(|file| changed.contains(file))
     }
 
     /// Whether the tool has applied this very commit. Without the history, nothing else shows that

@@ -1,16 +1,10 @@
 //! Whether a verdict includes the app's other workloads as they are now.
 
-use std::time::Duration;
-
 use crate::api::siblings::template_digest;
 use crate::api::workload::TESTED_KINDS;
 use crate::cli::common::switched_agent::SwitchedAgent;
 use crate::object::{Object, ObjectKey};
 use crate::rollout::status::details::StatusDetails;
-
-/// How long Serin needs to report a change that this command cannot see, such as a new workload.
-/// A change settles for 3 seconds, and the write of the status can wait for 3 more.
-pub(super) const REPORTING_TIME: Duration = Duration::from_secs(8);
 
 /// A readable sibling that has changed since the status of the `live` agent.
 pub(super) async fn unobserved_sibling(agent: &SwitchedAgent, live: &Object) -> Option<String> {

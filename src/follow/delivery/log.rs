@@ -4,19 +4,16 @@ use crate::follow::assess::FollowInput;
 use crate::rollout::state::delivery::{ChangeState, TrackedChange};
 use crate::rollout::state::followed::DeployRecord;
 
+/// A pipeline rarely asks for a commit more than a few releases later.
+const MAX_OTHER_COMMITS: usize = 5;
+
 /// The log for the new `record`.
 pub(super) fn updated(seen: &FollowInput<'_>, record: &DeployRecord) -> Vec<TrackedChange> {
     let mut log = seen.delivery.log.clone();
     // The record of a refused Deployment still has the previous version.
     if seen.joined.is_ok() {
-        if let Some(end) = end_of_previous_version(seen, record) {
-            for change in log.iter_mut().filter(|change| change.state == ChangeState::Deployed) {
-                change.state = end.clone();
-            }
-        }
-        if record.is_in_place {
-            mark_redeployed(&mut log, record);
-        }
+        end_previous_version(&mut log, seen, record);
+        mark_redeployed(&mut log, record);
         if seen.tool.independent.is_empty() {
             mark_deployed(&mut log, record);
         } else {
@@ -28,6 +25,33 @@ pub(super) fn updated(seen: &FollowInput<'_>, record: &DeployRecord) -> Vec<Trac
     }
     // An upgrade adds nothing to the state of an agent at rest.
     if log == record.change_log() { record.delivery.log.clone() } else { log }
+}
+
+/// See `DeliveryRecord::other_commits`. The log of the `record` is up to date.
+pub(super) fn other_commits(seen: &FollowInput<'_>, record: &DeployRecord) -> Vec<TrackedChange> {
+    let mut others = seen.before.delivery.other_commits.clone();
+    if seen.joined.is_err() || seen.before.version.is_none() || seen.pushed.is_none() {
+        return others;
+    }
+    end_previous_version(&mut others, seen, record);
+    // A pipeline can annotate the Deployment after it has changed the template.
+    if let Some(revision) = record.revision()
+        && (seen.is_new() || seen.before.revision().is_none())
+    {
+        others.retain(|other| other.commit != *revision);
+        others.insert(0, TrackedChange { commit: revision.clone(), state: ChangeState::Deployed });
+    }
+    let log = record.change_log();
+    others.retain(|other| log.iter().all(|change| change.commit != other.commit));
+    others.truncate(MAX_OTHER_COMMITS);
+    others
+}
+
+fn end_previous_version(log: &mut [TrackedChange], seen: &FollowInput<'_>, record: &DeployRecord) {
+    let Some(end) = end_of_previous_version(seen, record) else { return };
+    for change in log.iter_mut().filter(|change| change.state == ChangeState::Deployed) {
+        change.state = end.clone();
+    }
 }
 
 /// `None`: the Deployment still has that version.
@@ -42,7 +66,7 @@ fn end_of_previous_version(seen: &FollowInput<'_>, record: &DeployRecord) -> Opt
     })
 }
 
-/// A version in place is tested again if it returns, so its commits lose their verdict.
+/// If the tool deploys a version again, its commits get the verdict of that release.
 fn mark_redeployed(log: &mut [TrackedChange], record: &DeployRecord) {
     for change in log {
         match &change.state {

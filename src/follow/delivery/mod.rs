@@ -10,7 +10,7 @@
 pub(crate) mod correction;
 mod log;
 pub(crate) mod partial;
-mod problem;
+pub(crate) mod problem;
 
 use std::collections::BTreeMap;
 
@@ -38,6 +38,7 @@ pub(crate) struct DeliveryInput {
 pub(super) fn complete(seen: &FollowInput<'_>, mut record: DeployRecord) -> DeployRecord {
     record.delivery.log = log::updated(seen, &record);
     record.delivery = DeliveryRecord {
+        other_commits: log::other_commits(seen, &record),
         problem: problem::of(seen, &record),
         partial: seen.delivery.partial.clone(),
         correction: correction::of(seen),

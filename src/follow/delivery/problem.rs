@@ -1,8 +1,8 @@
 //! Which commit an error of the tool is about, and whether the tool has given up on that commit.
 
-use jiff::SignedDuration;
+use jiff::{SignedDuration, Timestamp};
 
-use crate::api::deploy_tool::{ErrorScope, ProblemState, ToolPhase};
+use crate::api::deploy_tool::{ErrorScope, ProblemState, ToolError, ToolPhase};
 use crate::api::duration::after;
 use crate::follow::assess::FollowInput;
 use crate::follow::tool_report::ReportedError;
@@ -14,7 +14,7 @@ use crate::rollout::state::followed::DeployRecord;
 const CONFIRMATION: SignedDuration = SignedDuration::from_secs(10);
 
 /// How long a tool may need to fetch a commit. Argo CD polls and caches for three minutes each.
-const FETCH_TIME: SignedDuration = SignedDuration::from_mins(6);
+pub(crate) const FETCH_TIME: SignedDuration = SignedDuration::from_mins(6);
 
 /// How much earlier than Serin a tool may have seen a commit.
 const HEAD_START: SignedDuration = SignedDuration::from_mins(2);
@@ -42,27 +42,44 @@ pub(super) fn of(seen: &FollowInput<'_>, record: &DeployRecord) -> Option<ToolPr
     if commit.is_none() && seen.delivery.partial.is_none() {
         return None;
     }
-    let same = before.filter(|before| before.commit.as_ref() == commit && before.reason == error.reason);
-    let since = same.map_or(seen.now, |before| before.since);
     // Otherwise the commit may be the fix for an earlier error, and the tool may not have it yet.
     let is_certain = match error.scope {
         ErrorScope::Attempt | ErrorScope::Check => {
             attempted.is_some() || seen.delivery.partial.is_some() && commit.is_none()
         }
-        ErrorScope::Latest { since: began } => {
-            let is_only_change = record.change_log().get(1).is_none_or(|earlier| !earlier.is_undeployed());
-            is_only_change && began.is_none_or(|began| since <= after(began, HEAD_START))
-        }
+        ErrorScope::Latest { .. } => record.change_log().get(1).is_none_or(|earlier| !earlier.is_undeployed()),
     };
-    let is_confirmed = seen.now >= after(since, if is_certain { CONFIRMATION } else { FETCH_TIME });
-    let state = if error.state == ProblemState::Failed && !is_confirmed { ProblemState::Retrying } else { error.state };
-    Some(ToolProblem {
-        reporter: reporter.clone(),
-        reason: error.reason.clone(),
-        state,
-        commit: commit.cloned(),
-        since,
-    })
+    Some(SeenError { reporter, error, commit, is_certain }.problem(before, seen.now))
+}
+
+/// An error of a tool, and the commit that it may be about.
+pub(crate) struct SeenError<'a> {
+    pub(crate) reporter: &'a str,
+    pub(crate) error: &'a ToolError,
+    pub(crate) commit: Option<&'a CommitSha>,
+    /// Whether no other commit can be the cause.
+    pub(crate) is_certain: bool,
+}
+
+impl SeenError<'_> {
+    /// The problem, which is final only after it has lasted since the one `before`.
+    pub(crate) fn problem(&self, before: Option<&ToolProblem>, now: Timestamp) -> ToolProblem {
+        let Self { reporter, error, commit, is_certain } = *self;
+        let same = before.filter(|before| before.commit.as_ref() == commit && before.reason == error.reason);
+        let since = same.map_or(now, |before| before.since);
+        let is_older =
+            matches!(error.scope, ErrorScope::Latest { since: Some(began) } if since > after(began, HEAD_START));
+        let is_confirmed = now >= after(since, if is_certain && !is_older { CONFIRMATION } else { FETCH_TIME });
+        let state =
+            if error.state == ProblemState::Failed && !is_confirmed { ProblemState::Retrying } else { error.state };
+        ToolProblem {
+            reporter: reporter.to_owned(),
+            reason: error.reason.clone(),
+            state,
+            commit: commit.cloned(),
+            since,
+        }
+    }
 }
 
 /// Argo CD keeps a failed sync in its status if a later commit needs no sync.

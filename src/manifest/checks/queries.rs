@@ -11,7 +11,7 @@ use crate::api::analysis::promql::selectors;
 use crate::api::analysis::rollout_analysis::check_background;
 use crate::api::analysis::{Metric, RolloutAnalysis};
 use crate::api::duration::{parse_duration, render_duration};
-use crate::api::workload::{is_in_place, workload_kind};
+use crate::api::workload::{RolloutMode, workload_kind};
 use crate::api::{AgentRuntime, AnalysisStep, Pause, Rollout, Step};
 use crate::object::{Kind, Object, ObjectKey};
 
@@ -70,9 +70,8 @@ pub(super) fn check(desired: &Desired, is_checked: impl Fn(&ObjectKey) -> bool) 
             if let Some(message) = metrics.iter().find_map(|metric| other_agents::find(metric, key, &agents)) {
                 found.push(about_field(key, manifest, CheckRule::OtherAgent, &field, message).hint(SELECTOR_HINT));
             }
-            if is_in_place(&manifest.object())
-                && let Some(why) = metrics.clone().iter_mut().find_map(|metric| metric.measure_in_place().err())
-            {
+            let mode = RolloutMode::of(&manifest.object());
+            if let Some(why) = metrics.clone().iter_mut().find_map(|metric| metric.adapt_to(mode).err()) {
                 let hint = "the rollout would wait for it; use a `successCondition` without a comparison";
                 found.push(about_field(key, manifest, CheckRule::Suspicious, &field, why.to_owned()).hint(hint));
             }

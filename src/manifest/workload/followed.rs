@@ -15,7 +15,7 @@ use crate::api::names::{
 use crate::api::references::read_by_pods;
 use crate::api::version::content::{ContentItem, VersionContent, original_of, references_to_content};
 use crate::api::version::{Edit, OnEdit, Version, annotate_pods, maintains_stable};
-use crate::api::workload::{RestartMarkers, WORKLOAD, as_agent, is_in_place, pod_source, with_original_pull_policy};
+use crate::api::workload::{RestartMarkers, RolloutMode, WORKLOAD, as_agent, pod_source, with_original_pull_policy};
 use crate::manifest::rules::Rules;
 use crate::manifest::syntax::node::{Content, Node};
 use crate::manifest::syntax::source_text::Position;
@@ -42,7 +42,7 @@ pub(crate) fn join(
         RestartMarkers::remove_from(&mut pods);
         template.set(&["spec", "template"], pods);
     }
-    if !is_in_place(manifest) {
+    if RolloutMode::of(manifest).runs_pods() {
         check_canaries(deployment, around, rules)?;
     }
     let service = with_fields(choose_service(manifest, &services).map_err(explain)?, &["selector", "ports"]);

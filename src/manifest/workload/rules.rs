@@ -5,7 +5,7 @@ use serde_json::{Map, Value};
 use crate::api::version::maintains_stable;
 use crate::api::workload::autoscaling::{AutoscalerKind, Autoscaling};
 use crate::api::workload::{
-    WORKLOAD, account_of, adopts_objects, below_baseline, checks_release, followed_deployment, is_in_place,
+    RolloutMode, WORKLOAD, account_of, adopts_objects, below_baseline, checks_release, followed_deployment,
     referenced_kind, revert_paths, rights_on_node, workload_kind,
 };
 use crate::manifest::rules::Rules;
@@ -63,7 +63,7 @@ pub(in crate::manifest) fn check_follow(agent: &Object, root: &Node, rules: &Rul
             .collect();
     }
     if checks_release(agent) && !maintains_stable(agent) {
-        let name = if is_in_place(agent) { "inPlace" } else { "checkRelease" };
+        let name = RolloutMode::of(agent).check_field();
         let error = root.diagnostic(CheckRule::InvalidField, &format!("{FIELD}.{name}"), "requires the preset `safe`");
         found.push(error.hint("set `rollout.preset: safe`, without the annotation `serin.dev/on-edit`"));
     }

@@ -103,6 +103,7 @@ impl Agent {
             urls: [candidate, stable].map(str::to_owned),
             request: ConversationRequest {
                 service_hosts: Vec::new(),
+                tested_workload: None,
                 suspect: None,
                 agent,
                 query,

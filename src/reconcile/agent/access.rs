@@ -5,7 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 
 use crate::api::names::{SESSIONS_ACCOUNT, TRACK_LABEL};
-use crate::api::workload::is_in_place;
+use crate::api::workload::RolloutMode;
 use crate::chain::Chain;
 use crate::cluster::{ClusterError, ClusterReader};
 use crate::ids::AgentKey;
@@ -42,7 +42,7 @@ impl MeasurementAccess for AgentAccess<'_> {
     async fn pods(&self, side: AgentSide) -> Result<Vec<Arc<Object>>, String> {
         let key = ObjectKey::agent(self.agent);
         let live = self.cluster.get(&key).await.map_err(text)?.unwrap_or_else(|| Object::bare(&key).into());
-        if is_in_place(&live) {
+        if !RolloutMode::of(&live).runs_pods() {
             return match side {
                 AgentSide::Stable => tested_pods(self.cluster, &live).await.map_err(text),
                 AgentSide::Candidate => Ok(Vec::new()),

@@ -58,7 +58,9 @@ impl Controller {
         self.reference_index.add(waiting, [&runtime, &rollout].into_iter().cloned().map(Referent::Object));
         let get = async |key| self.get(&key).await.map_err(|error| error.to_string());
         let live = get(runtime).await?.ok_or("agent not found")?;
-        Ok(RolloutState::read(&live, get(rollout).await?.as_deref()))
+        let state = RolloutState::read(&live, get(rollout).await?.as_deref());
+        let phase = state.phase_name();
+        Ok(state.into_earlier_stage(phase))
     }
 
     async fn state_on_branch(
@@ -79,7 +81,8 @@ impl Controller {
         drop(known);
         let read = async {
             let status = read_status(source, &tip?, agent).await.map_err(|error| error.to_string())?;
-            Ok(*status.ok_or_else(|| format!("agent not found on branch {branch}"))?.state.unwrap_or_default())
+            let status = status.ok_or_else(|| format!("agent not found on branch {branch}"))?;
+            Ok(status.state.unwrap_or_default().into_earlier_stage(status.phase))
         };
         (read.await, again_at)
     }

@@ -7,7 +7,7 @@ use crate::api::ConversationQuery;
 use crate::api::neighbours::{
     NeighbourFindings, NeighbourIndex, Neighbours, PodLabels, TestTraffic, watched_neighbours,
 };
-use crate::api::workload::{AUTOSCALER_KINDS, SCALED_NAME, has_workload_ref, is_in_place, stable_name};
+use crate::api::workload::{AUTOSCALER_KINDS, RolloutMode, SCALED_NAME, has_workload_ref, stable_name};
 use crate::cluster::ClusterError;
 use crate::manifest::workload::followed::ignores_readiness;
 use crate::object::{Kind, Object, ObjectKey};
@@ -72,7 +72,7 @@ impl Controller {
     pub(super) async fn check_neighbours(&self, world: &World, source: &Source) -> NeighbourFindings {
         let agent = &world.agent;
         // These warnings are about the pods that Serin creates.
-        if !has_workload_ref(agent) || is_in_place(agent) {
+        if !has_workload_ref(agent) || !RolloutMode::of(agent).runs_pods() {
             return NeighbourFindings::default();
         }
         let namespace = agent.namespace();

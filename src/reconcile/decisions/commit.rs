@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use super::edits::CommitEdits;
 use crate::api::names::APPLIED_BY_ANNOTATION;
 use crate::api::switches::{emergency_abort, is_suspended};
-use crate::api::workload::{VersionSource, images_of, is_in_place, pod_source};
+use crate::api::workload::{RolloutMode, VersionSource, images_of, pod_source};
 use crate::decision::{Decision, Outcome, Planned, annotate, commit_message};
 use crate::git::{NewCommit, with_prefix};
 use crate::ids::TreePath;
@@ -72,7 +72,8 @@ impl EditedFiles<'_> {
                         Some(doubt) if only_reports(&manifest) => blocked(doubt),
                         Some(doubt) if source.fall_back_to_requests(from_ref(decision)) => {
                             // In place, `serin wait` waits for the pull request.
-                            let obstacle = if is_in_place(&manifest) { String::new() } else { doubt.clone() };
+                            let obstacle =
+                                if RolloutMode::of(&manifest).pushes_reverts() { doubt.clone() } else { String::new() };
                             set(QueueState::Pending(obstacle), Made::InDoubt(commit, doubt))
                         }
                         Some(doubt) => blocked(doubt),
@@ -191,5 +192,6 @@ impl EditedFiles<'_> {
 
 /// Whether an agent in place wants no pull request.
 fn only_reports(manifest: &Object) -> bool {
-    is_in_place(manifest) && manifest.text("/spec/rollout/rollback/mode").is_some_and(|mode| mode != "automatic")
+    !RolloutMode::of(manifest).pushes_reverts()
+        && manifest.text("/spec/rollout/rollback/mode").is_some_and(|mode| mode != "automatic")
 }

@@ -7,7 +7,7 @@ use super::edits::{CommitEdits, EditedFiles};
 use crate::api::Version;
 use crate::api::deploy_tool::{DeployTool, ToolStatus};
 use crate::api::version::maintains_stable;
-use crate::api::workload::{followed_deployment, is_in_place, revert_paths, service_name};
+use crate::api::workload::{RolloutMode, followed_deployment, revert_paths, service_name};
 use crate::blame::{FailedApp, FileText, GuiltyCommits, PlannedRevert};
 use crate::decision::{Decision, RollbackReason};
 use crate::follow::revert_scope::RevertScope;
@@ -23,7 +23,7 @@ use crate::rollout::status::release_check::MIGRATION_WARNING;
 use crate::rollout::status::revert::{DEPLOYMENT_HAS, has_rejected_version, override_advice};
 use crate::text::some_of;
 
-const NEVER_PUSHED: &str = "Serin pushes no revert for an app that it tests in place";
+const NEVER_PUSHED: &str = "Serin pushes no revert for a version that it has rejected in place";
 
 #[derive(Default)]
 pub(super) struct FollowedRevert {
@@ -109,7 +109,7 @@ impl EditedFiles<'_> {
         };
         let found = FailureSource::Commits(guilty.commits.clone());
         // A prepared revert cannot start a loop with an image automation.
-        if !rejected.is_in_place() && (has_returned || history.has_returned(&guilty)) {
+        if rejected.mode().pushes_reverts() && (has_returned || history.has_returned(&guilty)) {
             let why = format!(
                 "this version has come back, and Serin does not revert it again; \
                  exclude it from any image automation and revert it, or run `serin retry {agent}`"
@@ -125,8 +125,8 @@ impl EditedFiles<'_> {
         if maintains_stable(manifest) || rejected.reason == RollbackReason::Aborted {
             app.doubt = scope.doubt(&guilty);
         }
-        app.is_in_place = rejected.is_in_place() || is_in_place(manifest);
-        if app.is_in_place && state.has_new_image(base, &failed) {
+        app.is_only_proposed = !rejected.mode().pushes_reverts() || !RolloutMode::of(manifest).pushes_reverts();
+        if app.is_only_proposed && state.has_new_image(base, &failed) {
             decision.step_log.push(format!("Warning: {MIGRATION_WARNING}."));
         }
         let restored = base.restored_from(&failed, &agent.namespace);
@@ -185,7 +185,7 @@ impl EditedFiles<'_> {
         if let Some(outside) = outside.filter(|files| !files.is_empty()) {
             log.push(format!("Not reverted: {}, outside of `revertPaths`.", some_of(&outside)));
         }
-        let mut obstacles = Vec::from_iter(app.is_in_place.then_some(NEVER_PUSHED));
+        let mut obstacles = Vec::from_iter(app.is_only_proposed.then_some(NEVER_PUSHED));
         obstacles.extend(revert.doubt.as_deref());
         if obstacles.is_empty() {
             self.reverted.extend(texts);

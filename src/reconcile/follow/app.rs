@@ -8,7 +8,7 @@ use crate::api::names::{AGENT_LABEL, PORT_ANNOTATION, WORKLOAD_LABEL};
 use crate::api::siblings::{SharedPart, workload_name};
 use crate::api::version::Edit;
 use crate::api::workload::{
-    STATEFUL_SET, TESTED_KINDS, Workload, checks_release, followed_deployment, is_in_place, pod_source,
+    RolloutMode, STATEFUL_SET, TESTED_KINDS, Workload, checks_release, followed_deployment, pod_source,
 };
 use crate::chain::Chain;
 use crate::cluster::{ClusterError, ClusterReader};
@@ -109,7 +109,7 @@ impl Controller {
             let pods = if is_changed { Some(pods_of_workload(cluster, &object).await?) } else { None };
             app.siblings.push(AppWorkload { object, pods });
         }
-        if is_in_place(&world.agent) {
+        if !RolloutMode::of(&world.agent).runs_pods() {
             let needs_pods = open_check.is_some() || state.active.is_some() || Deployment::read(&workload).lacks_pods();
             let pods = if needs_pods { Some(pods_of_workload(cluster, &workload).await?) } else { None };
             app.config_maps = versioned_config_maps(cluster, &workload).await?;

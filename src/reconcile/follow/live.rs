@@ -8,7 +8,7 @@ use crate::api::preset::has_routes;
 use crate::api::references::read_by_pods;
 use crate::api::version::content::{ContentItem, VersionContent};
 use crate::api::workload::{
-    AUTOSCALER_KINDS, SCALED_NAME, STATEFUL_SET, as_agent, deployment_keys, followed_deployment, is_in_place,
+    AUTOSCALER_KINDS, RolloutMode, SCALED_NAME, STATEFUL_SET, as_agent, deployment_keys, followed_deployment,
     scaled_deployment, service_name,
 };
 use crate::cluster::{ClusterError, ClusterReader};
@@ -46,8 +46,9 @@ pub(crate) async fn joined(
 ) -> Result<Result<Object, String>, ClusterError> {
     let others = of_others(cluster);
     let namespace = manifest.namespace();
+    let mode = RolloutMode::of(manifest);
     let Some(deployment) = deployment.filter(|deployment| !deployment.is_terminating()) else {
-        if let Some(key) = followed_deployment(manifest).filter(|_| is_in_place(manifest)) {
+        if let Some(key) = followed_deployment(manifest).filter(|_| !mode.runs_pods()) {
             return Ok(Err(format!("{key} not found; deploy it, correct `workloadRef`, or remove the agent")));
         }
         let has_stable = has_stable(cluster, manifest).await?;
@@ -64,7 +65,7 @@ pub(crate) async fn joined(
         )));
     };
     // Routes can send all requests to Serin's pods, and only the rules for canaries undo them.
-    if is_in_place(manifest) && live.is_some_and(|live| has_routes(live.spec())) {
+    if !mode.runs_pods() && live.is_some_and(|live| has_routes(live.spec())) {
         return Ok(Err(
             "remove `rollout.trafficRouting` in one commit, and set `follow.inPlace` in a later one".to_owned()
         ));
@@ -114,7 +115,7 @@ pub(crate) async fn tool_objects(
         service: foreign(cluster, &ObjectKey::new(Kind::SERVICE, &key.namespace, name)).await?,
         ..ToolObjects::default()
     };
-    if is_in_place(agent) {
+    if !RolloutMode::of(agent).runs_pods() {
         return Ok(Some(objects));
     }
     // Argo CD deletes both Deployments at once, and their watches can report that in any order.
@@ -172,16 +173,27 @@ pub(crate) async fn applier_of(
     object: &Object,
     namespaces: &[String],
 ) -> Option<Arc<Object>> {
-    for key in DeployTool::release_keys(object, namespaces) {
-        // Flux's first Kustomization applies itself.
-        if !object.is_named_by(&key)
-            && let Ok(Some(found)) = cluster.get(&key).await
-            && (DeployTool::of(object).is_some() || ToolStatus(&found).manages(&object.key()))
-        {
-            return Some(found);
+    read_applier(cluster, object, namespaces).await.ok()?
+}
+
+/// Like [`applier_of`], but fails if another attempt may find it.
+pub(super) async fn read_applier(
+    cluster: &dyn ClusterReader,
+    object: &Object,
+    namespaces: &[String],
+) -> Result<Option<Arc<Object>>, ClusterError> {
+    let mut result = Ok(None);
+    // Flux's first Kustomization applies itself.
+    for key in DeployTool::release_keys(object, namespaces).iter().filter(|key| !object.is_named_by(key)) {
+        match cluster.get(key).await {
+            Ok(Some(found)) if DeployTool::of(object).is_some() || ToolStatus(&found).manages(&object.key()) => {
+                return Ok(Some(found));
+            }
+            Ok(_) | Err(ClusterError::Forbidden { .. } | ClusterError::NotServed { .. }) => {}
+            Err(error) => result = Err(error),
         }
     }
-    None
+    result
 }
 
 /// The pods that wait for the verdict on an `agent`, or have done so. This costs a request.

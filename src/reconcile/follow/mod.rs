@@ -9,6 +9,7 @@
 //! | `app` | reads the app's other workloads, and the pods that the tool runs |
 //! | `history` | reads the commits to `revertPaths` |
 //! | `tool` | resolves the revisions of Flux and Argo CD to those commits |
+//! | `synced` | finds the last commit that Flux or Argo CD has deployed, whatever it changes |
 //! | `chart_label` | finds the commit that plain Helm has deployed, by the label `helm.sh/chart` |
 //! | `independent` | finds the ConfigMaps that do not wait for a failed release |
 //! | `delivery` | reads the new commits, and the hooks that wait for the verdict |
@@ -24,6 +25,7 @@ mod independent;
 pub(crate) mod live;
 pub(super) mod memory;
 pub(super) mod orphan;
+pub(crate) mod synced;
 mod tests_in_git;
 mod tool;
 

@@ -130,6 +130,11 @@ impl AgentCache {
         }
     }
 
+    /// The status of its last pass.
+    pub(crate) fn status_of(&self, agent: &AgentKey) -> Option<Arc<CachedStatus>> {
+        self.0.lock().live.get(agent)?.status.clone()
+    }
+
     /// The source that the agent belongs to.
     pub(crate) fn source_of(&self, agent: &AgentKey) -> Option<SourceName> {
         self.0.lock().live.get(agent)?.source.clone()

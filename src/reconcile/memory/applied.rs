@@ -131,5 +131,6 @@ pub(crate) fn record_of(source: &Source, loaded: Option<&LoadedCommit>) -> Sourc
         not_applied: refused.collect(),
         not_deleted: source.unapplied.prune_stop().or_else(|| loaded?.unreadable()),
         refused: None,
+        tools: BTreeMap::new(),
     }
 }

@@ -8,6 +8,7 @@ pub(crate) mod copies;
 mod drift;
 pub(crate) mod index_cache;
 pub(crate) mod reference_index;
+pub(crate) mod synced_tools;
 
 use std::sync::Arc;
 
@@ -23,6 +24,7 @@ pub(super) struct StatusMemory {
     pub(super) cache: AgentCache,
     pub(super) branches: StatusBranches,
     pub(super) applied: AppliedCommits,
+    pub(super) tools: synced_tools::SyncedTools,
     pub(super) drift: drift::RecentDrift,
 }
 
@@ -32,6 +34,7 @@ impl StatusMemory {
             cache: AgentCache::default(),
             branches: StatusBranches::new(sources),
             applied: AppliedCommits::default(),
+            tools: synced_tools::SyncedTools::default(),
             drift: drift::RecentDrift::default(),
         }
     }

@@ -6,7 +6,7 @@ use jiff::SignedDuration;
 
 use super::{Interruption, RequestPass};
 use crate::api::duration::elapsed;
-use crate::api::workload::is_in_place;
+use crate::api::workload::RolloutMode;
 use crate::decision::Decision;
 use crate::decision::content::ContentReturn;
 use crate::decision::request::{
@@ -63,7 +63,11 @@ impl RequestPass<'_> {
                         self.again_at(self.now() + WATCH_RETRY);
                         return Ok(());
                     };
-                    let advice = if self.loaded.manifest(&decision.agent).is_some_and(|agent| is_in_place(&agent)) {
+                    let advice = if self
+                        .loaded
+                        .manifest(&decision.agent)
+                        .is_some_and(|agent| !RolloutMode::of(&agent).pushes_reverts())
+                    {
                         ADVICE_IN_PLACE
                     } else if written.doubt.is_some() {
                         ADVICE_IN_DOUBT

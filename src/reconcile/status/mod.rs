@@ -7,8 +7,11 @@
 mod of_agent;
 mod other_clusters;
 mod sources;
+mod tools;
 
 use std::collections::{BTreeMap, BTreeSet};
+
+use jiff::{SignedDuration, Timestamp};
 
 use crate::api::duration::after;
 use crate::git::{NewCommit, Publication, PublishOutcome, with_prefix};
@@ -21,10 +24,11 @@ use crate::reconcile::memory::cached_status::CachedStatus;
 use crate::reconcile::sources::Source;
 use crate::reconcile::sources::status_files::{read_files, read_status};
 use crate::reconcile::{Controller, NextTasks, PassError, Task};
+use crate::report::applied::SourceRecord;
 use crate::report::status::AgentStatus;
 use crate::status_branch::{
     CLUSTER, DASHBOARD, Overview, SOURCES, commit_message, is_status_path, limit_histories, parse, render_cluster,
-    render_files, render_source,
+    render_files, render_source, source_path,
 };
 use crate::telemetry::event;
 
@@ -49,29 +53,44 @@ impl Controller {
         if *writer != source.options.name {
             return Ok(NextTasks { now: vec![Task::Status(writer.clone())], later: Vec::new() });
         }
-        let later = |due| NextTasks { now: Vec::new(), later: vec![(Task::Status(writer.clone()), due)] };
         let sources = self.status.branches.written_by(writer);
         let target = StatusTarget { writer: source, branch, sources, pass: self.status.branches.begin(writer) };
+        let mut times = Vec::new();
+        for source in target.sources.iter().filter_map(|name| self.sources.get(name)) {
+            times.extend(self.poll_tools(source).await);
+        }
+        times.extend(self.write_if_due(leading, &target, *interval).await?);
+        let later = times.into_iter().min().map(|due| (Task::Status(writer.clone()), due));
+        Ok(NextTasks { now: Vec::new(), later: Vec::from_iter(later) })
+    }
+
+    /// Returns when to try again.
+    async fn write_if_due(
+        &self,
+        leading: &Leading,
+        target: &StatusTarget<'_>,
+        interval: SignedDuration,
+    ) -> Result<Option<Timestamp>, PassError> {
         let now = self.clock.now();
-        if let Some(due) = self.status.branches.too_early(&target.pass, *interval, now) {
-            return Ok(later(due));
+        if let Some(due) = self.status.branches.too_early(&target.pass, interval, now) {
+            return Ok(Some(due));
         }
         if !self.status.branches.knows_all_agents(&target.pass) && self.has_seen_all_agents(&target.sources).await? {
             self.status.branches.found_all_agents(&target.pass);
         }
         let are_confirmed = || self.status.cache.are_statuses_confirmed(&target.sources);
         if let Some(due) = self.status.branches.wait_for_agents(&target.pass, are_confirmed, self.clock.now()) {
-            return Ok(later(due));
+            return Ok(Some(due));
         }
-        if let Err(error) = self.write_status_branch(leading, &target).await {
+        if let Err(error) = self.write_status_branch(leading, target).await {
             self.status.branches.failed(&target.pass);
             return Err(error);
         }
         self.status.branches.succeeded(&target.pass, now);
-        self.find_rivals(&target).await?;
+        self.find_rivals(target).await?;
         // If a rollout was found since the branch was read, its history is completed next time.
         let is_complete = self.status.cache.partial_history_paths(&target.sources).is_empty();
-        Ok(if is_complete { NextTasks::default() } else { later(after(now, *interval)) })
+        Ok((!is_complete).then(|| after(now, interval)))
     }
 
     /// Whether all agents had a pass since the start. Those in git may not exist in the cluster
@@ -136,10 +155,12 @@ impl Controller {
             self.read_status_branch(target, tip.as_ref()).await?;
             // Read the records before the statuses, so that no status is older than the commit that
             // its record names.
-            let records: Vec<_> = sources
-                .iter()
-                .filter_map(|name| Some(render_source(name, &self.status.applied.record(name)?)))
-                .collect();
+            let render_record = |name| {
+                let record =
+                    SourceRecord { tools: self.status.tools.records(name), ..self.status.applied.record(name)? };
+                Some(render_source(name, &record))
+            };
+            let records = Vec::from_iter(sources.iter().filter_map(render_record));
             let invalid: Vec<_> = sources.iter().flat_map(|source| self.never_applied(source)).collect();
             let corrected = self.corrected(target).into_iter().map(|agent| (agent, None));
             let mut missing: BTreeMap<AgentKey, Option<String>> = corrected.collect();
@@ -251,6 +272,11 @@ impl Controller {
         };
         let files = read_files(writer, &snapshot, is_wanted).await?;
         self.status.cache.restore_histories(sources, &files, &histories);
+        for source in sources {
+            if let Some(Ok(record)) = files.get(&source_path(source)).map(|file| parse::<SourceRecord>(file)) {
+                self.status.tools.restore(source, record.tools);
+            }
+        }
         let knows_all_agents = self.status.branches.knows_all_agents(pass);
         // Parse outside the cache's lock, which each pass needs. One file at a time saves memory.
         let statuses = files.iter().filter(|(path, _)| is_status_path(path));

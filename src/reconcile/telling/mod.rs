@@ -235,7 +235,7 @@ impl Controller {
             detail: detail.to_owned(),
             name: id.and_then(|id| Some(state.candidate_of(id)?.name())),
             explanation: Vec::new(),
-            is_rejected_in_place: id.is_some_and(|id| state.is_rejected_in_place(id)),
+            mode: id.map(|id| state.mode_of_rejection(id)).unwrap_or_default(),
             url: self.telling.link(agent, id),
             at: self.clock.now(),
         }

@@ -136,7 +136,7 @@ mod tests {
                 commit: None,
                 detail: String::new(),
                 name: None,
-                is_rejected_in_place: false,
+                mode: Default::default(),
                 explanation: Vec::new(),
                 url: None,
                 at: Timestamp::UNIX_EPOCH,

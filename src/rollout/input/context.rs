@@ -7,7 +7,7 @@ use crate::api::duration::after;
 use crate::api::preset::{Preset, Safeguards};
 use crate::api::switches::is_suspended;
 use crate::api::version::maintains_stable;
-use crate::api::workload::{Isolation, has_workload_ref, is_in_place, progress_deadline, service_key};
+use crate::api::workload::{Isolation, RolloutMode, has_workload_ref, progress_deadline, service_key};
 use crate::api::{AgentRuntime, AutoscalerKind, Autoscaling, FieldError, Rollout, Step, Version, names};
 use crate::ids::{AgentKey, Uid, Weight};
 use crate::object::{Kind, Object, ObjectKey};
@@ -40,6 +40,7 @@ pub(crate) struct AgentContext<'a> {
     pub(crate) service: AgentKey,
     pub(crate) uid: Uid,
     pub(crate) spec: AgentRuntime,
+    pub(crate) mode: RolloutMode,
     pub(crate) safeguards: Safeguards,
     pub(crate) isolation: Isolation,
     /// The version in `spec`.
@@ -90,6 +91,7 @@ impl<'a> AgentContext<'a> {
             world,
             now,
             safeguards: Safeguards { maintains_stable: maintains_stable(agent), ..Preset::of(agent).safeguards() },
+            mode: RolloutMode::of(agent),
             isolation: Isolation::of(agent),
             candidate,
             stable,
@@ -269,13 +271,9 @@ impl<'a> AgentContext<'a> {
         matches!(self.world.origin, AgentOrigin::Git(_))
     }
 
-    pub(crate) fn is_in_place(&self) -> bool {
-        is_in_place(&self.world.agent)
-    }
-
     /// Whether a failure ends the rollout. In place it always does, because that moves no traffic.
     pub(crate) fn rolls_back_automatically(&self) -> bool {
-        self.is_in_place() || self.edited_object().text("/spec/rollout/rollback/mode") == Some("automatic")
+        !self.mode.runs_pods() || self.edited_object().text("/spec/rollout/rollback/mode") == Some("automatic")
     }
 
     /// Whether the live spec is that of the manifest in git. Otherwise, anybody who may edit

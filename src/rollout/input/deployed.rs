@@ -78,6 +78,11 @@ impl ReleaseId {
     pub(crate) fn suffix(&self) -> String {
         format!(" (release {self})")
     }
+
+    /// The `text` of the condition `Released`, if it is about this release.
+    pub(crate) fn without_suffix<'a>(&self, text: &'a str) -> Option<&'a str> {
+        text.strip_suffix(&self.suffix())
+    }
 }
 
 impl fmt::Display for ReleaseId {

@@ -13,7 +13,7 @@ use crate::api::analysis::verdict::comparison::PairCounts;
 use crate::api::{ConversationQuery, SuccessCondition, VerdictRule};
 use crate::decision::AnalysisPlace;
 use crate::ids::{AgentKey, MetricValue, RolloutId};
-use crate::object::Object;
+use crate::object::{Object, ObjectKey};
 use crate::rollout::state::cases::TestedCases;
 use crate::rollout::state::measurement_error::MeasurementError;
 use crate::rollout::state::measurements::TemplateVersion;
@@ -112,6 +112,8 @@ pub struct ConversationRequest {
     pub(crate) protocol: ChatProtocol,
     /// The names of the agent's Service, for an app that checks the `Host` header.
     pub(crate) service_hosts: Vec<String>,
+    /// The workload whose pods are tested in place.
+    pub(crate) tested_workload: Option<ObjectKey>,
     /// The ConfigMap with the tests.
     pub(crate) config_map: Option<Arc<Object>>,
     /// The Provider of the judge.

@@ -13,6 +13,7 @@ use crate::rollout::input::version::AgentVersion;
 use crate::rollout::input::world::EarlierStage;
 use crate::rollout::rules::compared_values::{self, UNSET};
 use crate::rollout::rules::waiting::WaitReason;
+use crate::rollout::state::active::PhaseName;
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::releases::{PastRelease, Release, ReleaseRun};
 use crate::text::some_of;
@@ -97,6 +98,19 @@ fn note_past(state: &mut RolloutState, past: PastRelease) {
     state.set_past_releases(all);
 }
 
+impl RolloutState {
+    /// What counts of an earlier stage in this `phase`. A rollout in progress may retry a rejected
+    /// release, so its rejections count only after that rollout.
+    pub(crate) fn into_earlier_stage(mut self, phase: PhaseName) -> Self {
+        if !matches!(phase, PhaseName::Idle | PhaseName::RollingBack) {
+            let mut past = self.past_releases();
+            past.retain(|past| past.ran.is_some());
+            self.set_past_releases(past);
+        }
+        self
+    }
+}
+
 /// Why the candidate still waits for the earlier stage. `None`: it does not.
 pub(crate) fn why_held(agent: &AgentContext<'_>, candidate: &AgentVersion) -> Option<WaitReason> {
     let rule = agent.rollout_spec()?.after.as_ref()?;
@@ -106,7 +120,12 @@ pub(crate) fn why_held(agent: &AgentContext<'_>, candidate: &AgentVersion) -> Op
     let other = rule.describe(&agent.key);
     let Some((release, stable)) = Release::of(agent, candidate).zip(Release::of(agent, &agent.stable)) else {
         let what = "the copies of the ConfigMaps in `after.compare`".to_owned();
-        return Some(WaitReason::EarlierStage { message: format!("waiting for {what}"), what, until: None });
+        return Some(WaitReason::EarlierStage {
+            message: format!("waiting for {what}"),
+            what,
+            until: None,
+            has_rejected: false,
+        });
     };
     // A misspelt name would hold nothing.
     let unknown =
@@ -121,7 +140,12 @@ pub(crate) fn why_held(agent: &AgentContext<'_>, candidate: &AgentVersion) -> Op
     }
     let is_release = |other: &Release| release.is_tried_by(other, &stable);
     let held_for = |what: String, why: String, until| {
-        Some(WaitReason::EarlierStage { message: format!("{} not started: {why}", release.title()), what, until })
+        Some(WaitReason::EarlierStage {
+            message: format!("{} not started: {why}", release.title()),
+            what,
+            until,
+            has_rejected: false,
+        })
     };
     let promotion = format!("{other} to promote it");
     let held = |why, until| held_for(promotion.clone(), why, until);
@@ -149,7 +173,15 @@ pub(crate) fn why_held(agent: &AgentContext<'_>, candidate: &AgentVersion) -> Op
             return held.filter(|_| agent.now < end && !rule.soak.is_zero());
         }
         _ if ran.is_some() => format!("{other} has replaced it before it ran there for {soak}"),
-        _ if past.is_some() => format!("{waiting}; it was rolled back there"),
+        _ if past.is_some() => {
+            let message = format!("{} not started: {waiting}; it was rolled back there", release.title());
+            return Some(WaitReason::EarlierStage {
+                message,
+                what: promotion,
+                until: Some(again_at),
+                has_rejected: true,
+            });
+        }
         Some(run) if release.new_names(&stable).any(|name| !run.release.values.contains_key(name)) => {
             format!("{waiting}; add the same `after` to its manifest, so that it records the compared values")
         }

@@ -10,8 +10,7 @@ use crate::api::analysis::{Metric, RolloutAnalysis};
 use crate::api::prompt_pack::PromptPack;
 use crate::api::version::content::ContentItem;
 use crate::api::version::maintains_stable;
-use crate::api::workload::service_hosts;
-use crate::api::workload::stable_name;
+use crate::api::workload::{service_hosts, stable_name, tested_workload};
 use crate::api::{AgentRuntime, ConversationQuery, Evidence, Rollout};
 use crate::ids::RolloutId;
 use crate::manifest::workload::prompt::{config_maps_of, prompts_with_pack};
@@ -55,6 +54,7 @@ impl ConversationRequest {
             purpose: ConversationPurpose::Candidate,
             suspect: None,
             service_hosts: service_hosts(&agent.world.agent),
+            tested_workload: tested_workload(&agent.world.agent),
             query: query.clone(),
             protocol: query.protocol_of(&agent.world.agent)?,
             config_map: query.config_map(&agent.key.namespace).map(find).transpose()?,
@@ -70,7 +70,7 @@ impl ConversationRequest {
             is_stable_optional: StepSelection::of_recorded(agent).is_urgent(),
             prices: [agent.candidate.as_ref().unwrap_or(&agent.stable), &agent.stable].map(pricing),
         };
-        if !agent.is_in_place() {
+        if agent.mode.runs_pods() {
             return Ok(request);
         }
         let known = agent.state.release_check().and_then(|check| check.evidence.known_failures.clone());
@@ -149,7 +149,8 @@ pub(crate) fn needed_inputs(world: &World) -> BTreeSet<ObjectKey> {
         return BTreeSet::new();
     }
     let (key, (stable, candidate)) = (world.agent.agent_key(), read_versions(world));
-    if candidate.is_none() && !maintains_stable(&world.agent) {
+    if candidate.is_none() && !maintains_stable(&world.agent) && world.recorded_state().pods.running.unguarded.is_none()
+    {
         return BTreeSet::new();
     }
     let queries = queries_of(&world.agent, template, built_in_arguments(&key, &stable, candidate.as_ref()));

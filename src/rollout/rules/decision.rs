@@ -92,7 +92,7 @@ pub(crate) fn rollback(agent: &AgentContext<'_>, state: &RolloutState) -> Option
 fn origin_note(state: &RolloutState) -> Option<String> {
     let newest = state.deployed_commit()?;
     let commits = state.deployed_commits();
-    Some(if state.is_in_place() && commits.len() > 1 {
+    Some(if !state.mode().pushes_reverts() && commits.len() > 1 {
         format!("The version came with the commits {}.", some_of(commits.iter().map(CommitSha::short)))
     } else {
         format!("The version came with commit {}.", newest.short())

@@ -39,7 +39,7 @@ pub(crate) fn next(agent: &AgentContext<'_>) -> Transition {
         next.state.record_deploy(record);
     }
     next.state.mark_in_place();
-    if !agent.state.is_in_place() {
+    if agent.state.mode() != agent.mode {
         end_canaries(agent, &mut next);
     } else if running::is_observable(agent, &next.state) {
         decide(agent, &mut next);
@@ -128,7 +128,7 @@ fn start_if_new(agent: &AgentContext<'_>, next: &mut Transition) {
 /// Whether a rejected version deserves another test. Users get it either way.
 fn may_have_changed(agent: &AgentContext<'_>, rejected: &RejectedCandidate, next: &mut Transition) -> bool {
     let Some(check) = agent.state.release_check() else { return false };
-    if check.test.version != rejected.candidate.digest || !rejected.is_in_place() {
+    if check.test.version != rejected.candidate.digest || rejected.mode() != agent.mode {
         return true;
     }
     // No test overrules a person.

@@ -323,9 +323,7 @@ pub(super) fn find_template<'a>(agent: &'a AgentContext<'_>, step: &AnalysisStep
     let mut metrics = metrics.map_err(|why| format!("invalid arguments for RolloutAnalysis {name:?}: {why}"))?;
     for metric in &mut metrics {
         waivers::remove_comparison(agent, name, metric);
-        if agent.is_in_place() {
-            metric.measure_in_place().map_err(|why| format!("{}: {why}", metric.name))?;
-        }
+        metric.adapt_to(agent.mode).map_err(|why| format!("{}: {why}", metric.name))?;
     }
     let mut version = TemplateVersion::of(template);
     for (metric, query) in metrics.iter().filter_map(|metric| Some((metric, metric.query.conversation()?))) {

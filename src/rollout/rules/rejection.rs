@@ -37,6 +37,7 @@ use crate::rollout::state::candidates::{FailedStep, Promotion, RejectedCandidate
 use crate::rollout::state::cases::StableResult;
 use crate::rollout::state::failure::{Explanation, FailureEvidence};
 use crate::rollout::state::known_versions::RejectionUpdate;
+use crate::rollout::state::recorded::RolloutState;
 
 /// Starts the rollback of a rollout, and rejects the candidate if it failed or its promotion was
 /// reverted.
@@ -61,7 +62,7 @@ pub(crate) fn roll_back(
         let explanation = explain(agent, &words, evidence.as_ref()).map(|explanation| {
             Box::new(Explanation {
                 cause: with_left(explanation.cause.clone()),
-                in_place: agent.is_in_place(),
+                in_place: agent.mode.to_stored(),
                 ..explanation
             })
         });
@@ -96,6 +97,17 @@ pub(crate) fn roll_back(
     next.facts.push(Fact::RolledBack { rollout: rollout.id.clone(), title, reason });
     rollout.phase = Phase::RollingBack { reason };
     next.state.active = Some(rollout);
+}
+
+/// Lets a candidate start that has failed only in the other mode. In place, no second version has
+/// confirmed its failure, so Serin could not push its revert.
+pub(super) fn forget_other_mode(agent: &AgentContext<'_>, state: &mut RolloutState) {
+    let Some(candidate) = agent.candidate.as_ref().filter(|_| agent.is_synced()) else { return };
+    let rejected = state.rejection(&candidate.digest);
+    // No test overrules a person.
+    if rejected.is_some_and(|rejected| rejected.mode() != agent.mode && rejected.reason != RollbackReason::Aborted) {
+        state.forget_rejection(&candidate.digest);
+    }
 }
 
 /// Where a rollout stands, for a commit message.

@@ -9,6 +9,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::api::Step;
 use crate::api::duration::{after, elapsed};
+use crate::api::workload::RolloutMode;
 use crate::decision::{MetricSummary, RollbackReason};
 use crate::ids::{CommitSha, Weight};
 use crate::object::ObjectKey;
@@ -129,6 +130,7 @@ fn decide(agent: &AgentContext<'_>) -> Transition {
         next.state.record_deploy(record);
     }
     rejection::update_rejections(agent, &mut next);
+    rejection::forget_other_mode(agent, &mut next.state);
     on_edit::note_return(agent, &mut next.state);
     settled::update(agent, &mut next.state);
     trigger::update_used_versions(agent, &mut next.state);
@@ -436,10 +438,9 @@ fn completed_step(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Option<F
         position: rollout.step()?,
         step: agent.steps().get(progress.steps_done)?.clone(),
         took: elapsed(rollout.completed_at.last().copied().unwrap_or(rollout.started_at), agent.now),
-        weight: if agent.is_in_place() {
-            Weight::FULL
-        } else {
-            rollout.desired_weight(agent.total_replicas()).unwrap_or(Weight::ZERO)
+        weight: match agent.mode {
+            RolloutMode::Canary => rollout.desired_weight(agent.total_replicas()).unwrap_or(Weight::ZERO),
+            RolloutMode::InPlace => Weight::FULL,
         },
     })
 }

@@ -138,7 +138,7 @@ pub(crate) enum WaitReason {
     /// Its spec has a problem that a person has to solve.
     CannotStart(String),
     /// The agent in `rollout.after` has not run it. `until` is when to look again.
-    EarlierStage { message: String, what: String, until: Option<Timestamp> },
+    EarlierStage { message: String, what: String, until: Option<Timestamp>, has_rejected: bool },
     /// Another cluster decides about the agent.
     DecidedElsewhere,
     /// The Deployment of an earlier candidate still exists.
@@ -329,7 +329,7 @@ impl WaitReason {
             Self::Registration => (Routes, "load balancers to register the new pods".to_owned()),
             Self::Git { .. } => (WaitCause::Git, "the git server to answer".to_owned()),
             Self::Routes => (Routes, "the routes to change".to_owned()),
-            Self::RevertNotDeployed(tool) => (Commit, format!("{tool} to deploy the revert that git has")),
+            Self::RevertNotDeployed(tool) => (Commit, format!("{tool} to deploy the revert commit")),
             Self::CorrectionNotDeployed(tool, commit) => {
                 (Commit, format!("{tool} to deploy commit {}, which replaces this release", commit.short()))
             }

@@ -1,7 +1,7 @@
 //! `serin retry --accept`: what a failure offers to waive, and what a waiver changes.
 
 use crate::api::analysis::{Metric, MetricQuery};
-use crate::api::names::ACCEPT_ANNOTATION;
+use crate::api::names::{ACCEPT_ANNOTATION, RETRY_ANNOTATION};
 use crate::api::waiver::{WaivedTests, Waiver};
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::state::side_records::MetricRecords;
@@ -19,14 +19,23 @@ pub(super) fn in_force(agent: &AgentContext<'_>) -> Vec<WaivedTests> {
     }
 }
 
-/// Whether git waives one of the `failed` cases, but for another version than the candidate.
+/// The tests that git has waived for the version that stable has now.
+pub(super) fn of_stable(agent: &AgentContext<'_>) -> Vec<WaivedTests> {
+    let waiver = in_git(agent).filter(|waiver| waiver.version == agent.stable.digest);
+    waiver.map(|waiver| waiver.tests).unwrap_or_default()
+}
+
+/// Whether the last `serin retry` has waived one of the `failed` cases, but for another version
+/// than the candidate. The annotation stays in git, so it is old once another rollout has ended.
 pub(super) fn is_for_other_version(agent: &AgentContext<'_>, failed: &[WaivedTests]) -> bool {
     let has_failed = |waived: &WaivedTests| {
         failed
             .iter()
             .any(|tests| tests.is_of(&waived.analysis, &waived.metric) && !tests.cases.is_disjoint(&waived.cases))
     };
-    in_force(agent).is_empty() && in_git(agent).is_some_and(|waiver| waiver.tests.iter().any(has_failed))
+    let last = agent.state.last_result.as_ref().map(|result| result.rollout.as_str());
+    let is_recent = last.is_some() && last == agent.steering(RETRY_ANNOTATION);
+    is_recent && in_force(agent).is_empty() && in_git(agent).is_some_and(|waiver| waiver.tests.iter().any(has_failed))
 }
 
 /// Those of one metric of an `analysis`.

@@ -9,15 +9,13 @@ use super::failure::Explanation;
 use super::format::is_default;
 use crate::api::version::title::is_vague;
 use crate::api::waiver::WaivedTests;
+use crate::api::workload::RolloutMode;
 use crate::decision::{MetricSummary, RollbackReason};
 use crate::ids::{AgentKey, CommitSha, Digest, RolloutId};
 use crate::text::{counted, one_line, shorten, without_controls};
 
 /// Git's convention for the length of a subject.
 const MAX_SUBJECT: usize = 72;
-
-pub(crate) const ROLLED_BACK: &str = "rolled back";
-pub(crate) const REJECTED: &str = "rejected";
 
 /// The version of a candidate, with its names for people.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -120,13 +118,14 @@ impl RejectedCandidate {
         self.explanation.as_ref().map_or(&self.detail, |explanation| &explanation.cause)
     }
 
-    pub(crate) fn is_in_place(&self) -> bool {
-        self.explanation.as_ref().is_some_and(|explanation| explanation.in_place)
+    /// The mode in which it has failed.
+    pub(crate) fn mode(&self) -> RolloutMode {
+        RolloutMode::from_stored(self.explanation.as_ref().is_some_and(|explanation| explanation.in_place))
     }
 
     /// What Serin has done with it. In place, users still get a rejected version.
     pub(crate) fn verb(&self) -> &'static str {
-        if self.is_in_place() { REJECTED } else { ROLLED_BACK }
+        self.mode().rejection_verb()
     }
 
     pub(crate) fn summary(&self) -> String {

@@ -24,6 +24,9 @@ pub(crate) struct DeliveryRecord {
     /// Empty until the second change or version. Read it with [`DeployRecord::change_log`].
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) log: Vec<TrackedChange>,
+    /// The commits outside of `revertPaths` with which the last versions have come, newest first.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) other_commits: Vec<TrackedChange>,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) problem: Option<ToolProblem>,
     #[serde(skip_serializing_if = "is_default")]
@@ -155,13 +158,41 @@ impl DeployRecord {
         Some(version)
     }
 
+    /// Whether the tool has deployed, or has failed to deploy, a later commit than the `rejected`
+    /// version and its revert.
+    pub(crate) fn has_moved_on_from(&self, rejected: &Digest) -> bool {
+        let has_rejected = self.digest() == Some(rejected);
+        let is_later = |change: &TrackedChange| match &change.state {
+            ChangeState::Deployed => !has_rejected && self.deployed_revert() != Some(&change.commit),
+            ChangeState::Pushed | ChangeState::Overwritten { .. } => {
+                self.problem_of(&change.commit).is_some_and(|problem| problem.state != ProblemState::Paused)
+            }
+            ChangeState::RolledBack { version } => version != rejected,
+            ChangeState::Released | ChangeState::Replaced => false,
+        };
+        let is_rejected = |change: &TrackedChange| match &change.state {
+            ChangeState::RolledBack { version } => version == rejected,
+            state => has_rejected && *state == ChangeState::Deployed,
+        };
+        let log = self.change_log();
+        log.iter().position(is_rejected).is_some_and(|index| log[..index].iter().any(is_later))
+    }
+
+    /// Whether the tool or the pipeline has reported a commit that it has deployed.
+    pub(crate) fn can_confirm_commits(&self) -> bool {
+        self.changes.applied.is_some() || self.revision().is_some()
+    }
+
     /// What Serin waits for until it counts a change as deployed.
-    pub(crate) fn awaited_evidence(&self) -> String {
+    pub(crate) fn awaited_evidence(&self, change: &CommitSha) -> String {
+        if self.changes.overtaken.contains(change) {
+            return "waiting for your tool to report a chart or an artifact that has the commit".to_owned();
+        }
         let why = self.changes.unconfirmed.as_ref().map(|why| format!(": {why}"));
-        if self.is_reverted() || self.changes.applied.is_some() || self.revision().is_some() || why.is_some() {
+        if self.is_reverted() || why.is_some() || self.can_confirm_commits() {
             return format!("waiting for your tool to deploy the commit{}", why.unwrap_or_default());
         }
-        let kind = if self.is_in_place { "workload" } else { "Deployment" };
+        let kind = if self.mode.runs_pods() { "Deployment" } else { "workload" };
         format!("waiting for the commit to change the pods, or for the annotation {REVISION_ANNOTATION} on the {kind}")
     }
 
@@ -186,7 +217,7 @@ impl RolloutState {
     /// In place, the rejection of a version that the workload has lost, but that git still has, as
     /// after `helm rollback`.
     pub(crate) fn unreverted_rejection(&self) -> Option<&RejectedCandidate> {
-        let record = self.followed.as_ref().filter(|record| record.is_in_place)?;
+        let record = self.followed.as_ref().filter(|record| !record.mode.runs_pods())?;
         let last = record.change_log().into_iter().next()?;
         self.rejection(record.rolled_back_version(&last.commit)?)
     }
@@ -194,7 +225,7 @@ impl RolloutState {
     /// Whether the prepared revert of a `rollout` can still help, although the workload has another
     /// version. It can end an outage until that version has a verdict.
     pub(crate) fn needs_revert_in_place(&self, rollout: &RolloutId) -> bool {
-        let awaits_verdict = self.is_in_place() && self.active.is_some();
+        let awaits_verdict = !self.mode().runs_pods() && self.active.is_some();
         awaits_verdict || self.unreverted_rejection().is_some_and(|rejected| rejected.rollout == *rollout)
     }
 

@@ -26,6 +26,7 @@ use super::delivery::DeliveryRecord;
 use super::format::is_default;
 use super::recorded::RolloutState;
 use super::replaced::{ChangedTests, ReplacedRelease};
+use crate::api::workload::RolloutMode;
 use crate::ids::{CommitSha, Digest};
 
 /// `status.followed` of an AgentRollout.
@@ -42,8 +43,8 @@ pub(crate) struct DeployRecord {
     pub(crate) replaced: Vec<ReplacedRelease>,
     pub(crate) tests: Option<ChangedTests>,
     pub(crate) delivery: DeliveryRecord,
-    /// Whether the tool also runs the pods. The engine sets this.
-    pub(crate) is_in_place: bool,
+    /// The engine sets this.
+    pub(crate) mode: RolloutMode,
 }
 
 /// The version that the Deployment and its ConfigMaps have.
@@ -273,7 +274,7 @@ impl From<StoredRecord> for DeployRecord {
             replaced,
             tests,
             delivery,
-            is_in_place: in_place,
+            mode: RolloutMode::from_stored(in_place),
             changes: LastChanges { pushed: searched, applied, unconfirmed, overtaken },
             stable: StableCommits { origin: stable, applied: good, foreign: good_foreign },
         }
@@ -293,7 +294,7 @@ impl From<DeployRecord> for StoredRecord {
             replaced: record.replaced,
             tests: record.tests,
             delivery: record.delivery,
-            in_place: record.is_in_place,
+            in_place: record.mode.to_stored(),
             searched: record.changes.pushed,
             applied: record.changes.applied,
             good: record.stable.applied,

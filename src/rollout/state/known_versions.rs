@@ -16,9 +16,10 @@ use crate::api::names::SOURCE_LABEL;
 use crate::api::prompt_pack::canonical_version;
 use crate::api::version::content::VersionContent;
 use crate::api::version::{Version, has_steps};
+use crate::api::workload::RolloutMode;
 use crate::ids::{CommitSha, Digest, RolloutId};
 use crate::object::Object;
-use crate::rollout::state::candidates::{CandidateVersion, Promotion, ROLLED_BACK, RejectedCandidate, ReleaseCommit};
+use crate::rollout::state::candidates::{CandidateVersion, Promotion, RejectedCandidate, ReleaseCommit};
 use crate::rollout::state::format::or_default;
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::releases::{PastRelease, ReleaseRun};
@@ -205,13 +206,14 @@ impl RolloutState {
         self.rejected.iter().find(|rejected| rejected.rollout == *rollout)
     }
 
-    pub(crate) fn is_rejected_in_place(&self, rollout: &RolloutId) -> bool {
-        self.rejection_by(rollout).is_some_and(RejectedCandidate::is_in_place)
+    /// The mode in which a `rollout` has failed.
+    pub(crate) fn mode_of_rejection(&self, rollout: &RolloutId) -> RolloutMode {
+        self.rejection_by(rollout).map(RejectedCandidate::mode).unwrap_or_default()
     }
 
     /// See [`RejectedCandidate::verb`].
     pub(crate) fn rollback_verb(&self, rollout: &RolloutId) -> &'static str {
-        self.rejection_by(rollout).map_or(ROLLED_BACK, RejectedCandidate::verb)
+        self.mode_of_rejection(rollout).rejection_verb()
     }
 
     pub(crate) fn forget_rejection(&mut self, version: &Digest) {

@@ -18,7 +18,7 @@ pub(crate) mod excerpt;
 pub(crate) mod failure;
 pub(crate) mod check;
 pub(crate) mod followed;
-mod format;
+pub(crate) mod format;
 pub(crate) mod images;
 pub(crate) mod known_versions;
 pub(crate) mod measurement_error;
@@ -36,6 +36,7 @@ pub(crate) mod stability;
 pub(crate) mod stable_check;
 mod suspension;
 pub(crate) mod transcript;
+pub(crate) mod unguarded;
 pub(crate) mod untold;
 
 use jiff::Timestamp;

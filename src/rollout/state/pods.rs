@@ -16,6 +16,7 @@ use crate::rollout::state::replaced::KeptVersion;
 use crate::rollout::state::restart::OriginalIdentity;
 use crate::rollout::state::stability::{Instability, Stability};
 use crate::rollout::state::stable_check::StableCheck;
+use crate::rollout::state::unguarded::UnguardedCases;
 
 /// What Serin remembers about the pods of an agent, grouped by lifetime. The JSON has no groups.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -111,6 +112,9 @@ pub(crate) struct RunningVersion {
     pub(crate) original: Option<OriginalIdentity>,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) release_check: Option<Box<ReleaseCheck>>,
+    /// It is only shown, and no decision reads it.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) unguarded: Option<UnguardedCases>,
 }
 
 impl RunningVersion {

@@ -124,7 +124,7 @@ impl RolloutState {
         let RolloutResult { rollout, rolled_back, detail, .. } = self.last_result.as_ref()?;
         Some(match rolled_back {
             None => "promoted".to_owned(),
-            Some(reason) if self.is_rejected_in_place(rollout) => format!("rejected: {reason}: {detail}"),
+            Some(reason) if !self.mode_of_rejection(rollout).runs_pods() => format!("rejected: {reason}: {detail}"),
             Some(reason @ RollbackReason::AnalysisFailed) => {
                 let detail = if detail.is_empty() { String::new() } else { format!(": {detail}") };
                 format!("auto-rollback: {reason}{detail}")

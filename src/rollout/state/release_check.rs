@@ -10,7 +10,7 @@ use super::delivery::ChangeState;
 use super::format::is_default;
 use super::recorded::RolloutState;
 use crate::api::Version;
-use crate::api::workload::is_in_place;
+use crate::api::workload::RolloutMode;
 use crate::ids::CommitSha;
 use crate::object::Object;
 
@@ -156,15 +156,19 @@ impl RolloutState {
 
     /// `None`: the agent does not run in place.
     pub(crate) fn ready_pods_in_place(&self) -> Option<ReadyPods> {
-        self.is_in_place().then(|| self.release_check().map(|check| check.ready_pods).unwrap_or_default())
+        match self.mode() {
+            RolloutMode::Canary => None,
+            RolloutMode::InPlace => Some(self.release_check().map(|check| check.ready_pods).unwrap_or_default()),
+        }
     }
 
-    pub(crate) fn is_in_place(&self) -> bool {
-        self.followed.as_ref().is_some_and(|record| record.is_in_place)
+    /// The mode in which this state was recorded.
+    pub(crate) fn mode(&self) -> RolloutMode {
+        self.followed.as_ref().map(|record| record.mode).unwrap_or_default()
     }
 
     pub(crate) fn mark_in_place(&mut self) {
-        self.followed.get_or_insert_default().is_in_place = true;
+        self.followed.get_or_insert_default().mode = RolloutMode::InPlace;
     }
 
     /// The newest deployed commit, unless it came with the deployed version.
@@ -198,7 +202,7 @@ impl RolloutState {
     /// An `agent` that switches to canaries joins with its live version. Serin must not start an
     /// earlier one, because a release may have migrated its data.
     pub(crate) fn leave_in_place_with(&mut self, agent: &Object) {
-        if self.is_in_place() && !is_in_place(agent) {
+        if !self.mode().runs_pods() && RolloutMode::of(agent).runs_pods() {
             let Self { started_rollouts, rejected, untold, .. } = std::mem::take(self);
             *self = Self { started_rollouts, rejected, untold, ..Self::default() };
         }

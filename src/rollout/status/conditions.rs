@@ -6,7 +6,8 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::{NO_PROVIDERS, delivery, first_version, guarded, images};
-use crate::api::conditions::{ConditionType, Reason};
+use crate::api::conditions::{AgentHealth, ConditionType, Reason};
+use crate::api::switches::is_suspended;
 use crate::api::workload::workload_kind;
 use crate::object::Object;
 use crate::rollout::input::context::AgentContext;
@@ -30,10 +31,10 @@ use crate::rollout::writes::workloads::WorkloadErrors;
 /// A condition without its transition time.
 #[derive(Clone)]
 pub(super) struct Condition {
-    kind: ConditionType,
+    pub(super) kind: ConditionType,
     status: ConditionStatus,
     pub(super) reason: Reason,
-    message: String,
+    pub(super) message: String,
     /// Whether the agent runs in spite of a reason that usually stops it.
     is_tolerated: bool,
 }
@@ -91,6 +92,39 @@ impl Condition {
     }
 }
 
+/// The conditions of an agent, before its verdict is known.
+pub(super) struct AgentConditions {
+    pub(super) all: Vec<Condition>,
+    /// What Serin is still doing to stable.
+    pub(super) progress: Option<String>,
+}
+
+impl AgentConditions {
+    pub(super) fn problems(&self) -> impl Iterator<Item = &Condition> {
+        self.all.iter().filter(|condition| {
+            let is_false = condition.status == ConditionStatus::False;
+            AgentHealth::of_condition(Some(condition.kind), Some(condition.reason), is_false).is_problem()
+        })
+    }
+
+    /// The `progress`, unless it needs a person.
+    pub(super) fn reconciling(&self) -> Option<&str> {
+        self.progress.as_deref().filter(|_| stalled(&self.all).is_none())
+    }
+
+    /// Adds the condition `released`, and the one by which tools such as `flux` and `kubectl wait`
+    /// know that the agent is not as desired. That follows the conventions of kstatus.
+    pub(super) fn finish(mut self, released: Option<Condition>) -> Vec<Condition> {
+        let later = [ConditionType::DriftCorrected, ConditionType::Supported, ConditionType::Ready];
+        let index = self.all.iter().position(|condition| later.contains(&condition.kind)).unwrap_or(self.all.len());
+        self.all.splice(index..index, released);
+        let reconciling =
+            self.progress.map(|what| Condition::is_true(ConditionType::Reconciling, Reason::Progressing, what));
+        self.all.extend(stalled(&self.all).or(reconciling));
+        self.all
+    }
+}
+
 fn live(agent: &Object) -> impl Iterator<Item = &Value> {
     agent.at("/status/conditions").and_then(Value::as_array).into_iter().flatten()
 }
@@ -103,8 +137,7 @@ pub(super) fn conditions(
     report: &RolloutReport,
     problems: &WorkloadErrors,
     ready: u32,
-    released: Option<Condition>,
-) -> Vec<Condition> {
+) -> AgentConditions {
     let stable = &agent.stable;
     let mut conditions = vec![rollout_active(agent.world, next, report)];
     conditions.extend(synced(agent.world).or_else(|| not_promoted(agent, next)));
@@ -173,7 +206,6 @@ pub(super) fn conditions(
         Condition::is_false(kind, missing.reason, missing.message(before))
     }));
     conditions.extend(guarded::condition(agent, &next.state));
-    conditions.extend(released);
     let drift = agent.world.telling.drift.iter();
     conditions.extend(drift.map(|it| Condition::is_true(ConditionType::DriftCorrected, Reason::ManualChange, it)));
     let unsupported = unsupported_fields(agent.world);
@@ -197,8 +229,7 @@ pub(super) fn conditions(
     } else {
         Condition::is_false(ConditionType::Ready, Reason::RuntimeNotReady, "no pod is ready")
     });
-    conditions.extend(summary(agent, next, &conditions));
-    conditions
+    AgentConditions { all: conditions, progress: progress(agent, next) }
 }
 
 /// Whether the status of an agent says that it has ready pods, or has lost them.
@@ -222,11 +253,11 @@ fn found_providers(agent: &AgentContext<'_>) -> String {
     }
 }
 
-/// The condition by which tools such as `flux` and `kubectl wait` know that the agent is not as
-/// desired. They are the conventions of kstatus. An agent with a rollout in progress is healthy.
-fn summary(agent: &AgentContext<'_>, next: &Transition, conditions: &[Condition]) -> Option<Condition> {
-    if let Some(stalled) = stalled(conditions) {
-        return Some(stalled);
+/// What Serin is still doing to stable. An agent with a rollout in progress is as desired.
+fn progress(agent: &AgentContext<'_>, next: &Transition) -> Option<String> {
+    // Serin applies nothing.
+    if is_suspended(&agent.world.agent) {
+        return None;
     }
     let is_on_trial = next
         .state
@@ -240,14 +271,13 @@ fn summary(agent: &AgentContext<'_>, next: &Transition, conditions: &[Condition]
     let undeployed = if is_held { holds::wait_for_revert(agent, &next.state) } else { None };
     let undeployed = undeployed.as_ref().map(ToString::to_string);
     let message = message.or_else(|| reverting(agent, next)).or_else(|| retrying(agent, next)).or(undeployed);
-    let message = message.or_else(|| delivery::partial(agent, &next.state).map(|(_, message)| message));
+    let message = message.or_else(|| delivery::partial(agent, &next.state).map(|finding| finding.message));
     let check = if is_on_trial { None } else { images::pending_pull(agent, &next.state) };
-    let message = message.or(check).or_else(|| first_version::pending_test(agent, &next.state))?;
-    Some(Condition::is_true(ConditionType::Reconciling, Reason::Progressing, message))
+    message.or(check).or_else(|| first_version::pending_test(agent, &next.state))
 }
 
 /// The condition `Stalled`, if one of the `conditions` needs a person.
-pub(super) fn stalled(conditions: &[Condition]) -> Option<Condition> {
+fn stalled(conditions: &[Condition]) -> Option<Condition> {
     let has_timed_out = |condition: &Condition| {
         condition.status == ConditionStatus::False && condition.reason == Reason::ProgressDeadlineExceeded
     };

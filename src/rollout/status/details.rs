@@ -1,14 +1,21 @@
 //! `status.details` of an AgentRuntime: the facts behind its messages, for the commands.
 //!
 //! A field is missing if it does not apply, if a release before 0.6.0 wrote the status, or if the
-//! installed CRD lacks it. `report/old_messages.rs` then finds the fact in the texts of 0.5.0.
+//! installed CRD lacks it. `report/old` then finds the fact in the conditions and their texts.
 
 use std::collections::BTreeMap;
 
+use jiff::SignedDuration;
 use serde::{Deserialize, Serialize};
 
+use super::verdict::Verdict;
 use crate::ids::CommitSha;
-use crate::object::Object;
+use crate::object::{Object, short_hash};
+use crate::rollout::state::format::or_default;
+
+/// How long the status can lack a change that [`ReleaseDetails::id`] does not show, such as a new
+/// sibling. A change settles for 3 seconds, and the write of the status can wait for 3 more.
+pub(crate) const REPORTING_TIME: SignedDuration = SignedDuration::from_secs(8);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -19,6 +26,9 @@ pub(crate) struct StatusDetails {
     /// Set for a followed Deployment, and while git has an edit that stable does not run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) revert: Option<RevertState>,
+    /// What needs no action now, but weakens the protection of the agent.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) warnings: Vec<String>,
     /// How many manual changes unsuspending overwrites. Set with the condition `Suspended`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) manual_changes: Option<usize>,
@@ -36,6 +46,12 @@ pub(crate) struct ReleaseDetails {
     pub(crate) id: String,
     /// The message of the condition, without the id.
     pub(crate) message: String,
+    /// `None`: a release before 0.7.0 has written the status, or a later one an unknown cause.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "or_default")]
+    pub(crate) verdict: Option<Verdict>,
+    /// Why Serin does not apply the manifest. The verdict can have a more urgent cause.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) refusal: Option<String>,
     /// Whether it has just arrived, so that the rest of the status describes the previous release.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_settling: bool,
@@ -48,6 +64,9 @@ pub(crate) struct ReleaseDetails {
     /// The recent commits to `revertPaths`, newest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) commits: Vec<CommitDetails>,
+    /// The other commits with which the last versions have come, newest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) other_commits: Vec<CommitDetails>,
     /// The digests of the other pod templates that the verdict includes, by `KIND/NAME`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) siblings: BTreeMap<String, String>,
@@ -65,7 +84,7 @@ pub(crate) struct CommitDetails {
 pub(crate) enum CommitProgress {
     /// It is not known to be deployed.
     Pending { message: String },
-    /// The release has it, so the condition `Released` is its verdict.
+    /// The release has it, and so has its verdict.
     Deployed,
     /// Stable has run it, and another release has followed.
     Released,
@@ -98,6 +117,18 @@ impl StatusDetails {
 
     pub(crate) fn is_empty(&self) -> bool {
         *self == Self::default()
+    }
+}
+
+impl ReleaseDetails {
+    /// One of its commits, by a `hash` that can be abbreviated.
+    pub(crate) fn find(&self, hash: &str) -> Option<&CommitDetails> {
+        self.commits.iter().chain(&self.other_commits).find(|known| known.commit.as_str().starts_with(hash))
+    }
+
+    /// Changes with each change of the workload or of a sibling.
+    pub(crate) fn digest(&self) -> String {
+        short_hash(serde_json::json!([self.id, self.siblings]).to_string().as_bytes())
     }
 }
 

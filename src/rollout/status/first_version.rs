@@ -1,6 +1,7 @@
 //! What the status says about a version that became stable without a rollout, and about its
 //! test after a rollback.
 
+use super::problem::StatusProblem;
 use super::release_check;
 use crate::api::conditions::Reason;
 use crate::rollout::input::context::AgentContext;
@@ -8,24 +9,22 @@ use crate::rollout::state::candidates::{CandidateVersion, RejectedCandidate};
 use crate::rollout::state::check::CheckResult;
 use crate::rollout::state::recorded::RolloutState;
 
-pub(super) fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<(Reason, String)> {
+pub(super) fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<StatusProblem> {
     let rejection = state.rejection(&agent.stable.digest).map(|rejected| (rejected.candidate.title.clone(), rejected));
     if let Some((title, rejected)) = rejection.or_else(|| rejected_image(agent, state)) {
         let message = format!(
             "stable runs {title}, which rollout {} has {}, \
-             because this cluster has no other version; deploy a good one",
+             because this cluster has no other version",
             rejected.rollout,
             rejected.verb()
         );
-        return Some((Reason::RejectedVersion, message));
+        return Some(StatusProblem::new(Reason::RejectedVersion, message).then("deploy a good one"));
     }
     let CheckResult::Failed(why) = result(state)? else { return None };
-    let message = format!(
-        "the first version fails its tests ({why}), and serves because there is no other; \
-         correct the tests, or deploy a good version and run `serin promote {} --after-tests`",
-        agent.key
-    );
-    Some((Reason::FirstVersionFailed, message))
+    let message = format!("the first version fails its tests ({why}), and serves because there is no other");
+    let action =
+        format!("correct the tests, or deploy a good version and run `serin promote {} --after-tests`", agent.key);
+    Some(StatusProblem::new(Reason::FirstVersionFailed, message).then(action))
 }
 
 pub(super) fn warning(state: &RolloutState) -> Option<String> {

@@ -1,6 +1,7 @@
 //! What the status says about a followed Deployment, and its warnings for an adopted one.
 
 use super::conditions::Condition;
+use super::problem::StatusProblem;
 use super::{delivery, first_version, images, outage, release_check};
 use crate::api::conditions::{ConditionType, Reason};
 use crate::api::neighbours::{REREAD_ADVICE, reread_config_maps};
@@ -21,8 +22,8 @@ use crate::text::{counted, some_of};
 /// The condition `Guarded`. `None`: there is nothing to say, or `Synced` has the problem.
 pub(super) fn condition(agent: &AgentContext<'_>, state: &RolloutState) -> Option<Condition> {
     let Some(objects) = &agent.world.other_tool else { return of_adopted(agent) };
-    if let Some((reason, why)) = problem(agent, objects, state) {
-        return Some(Condition::is_false(ConditionType::Guarded, reason, why));
+    if let Some(problem) = problem(agent, objects, state) {
+        return Some(Condition::is_false(ConditionType::Guarded, problem.reason, problem.text()));
     }
     objects.deployment.as_ref()?;
     // An agent that is in no source never gets the template.
@@ -45,17 +46,13 @@ pub(super) fn condition(agent: &AgentContext<'_>, state: &RolloutState) -> Optio
     Some(Condition::is_true(ConditionType::Guarded, Reason::Following, message))
 }
 
-pub(super) fn problem(
-    agent: &AgentContext<'_>,
-    objects: &ToolObjects,
-    state: &RolloutState,
-) -> Option<(Reason, String)> {
+pub(super) fn problem(agent: &AgentContext<'_>, objects: &ToolObjects, state: &RolloutState) -> Option<StatusProblem> {
     let live = &agent.world.agent;
     let key = &agent.key;
     // While a change settles, the spec still has the previous Service.
     if objects.service.is_none() && !agent.is_settling() {
         let lost = some_of([format!("Service {}", agent.service)].into_iter().chain(objects.lost.iter().cloned()));
-        return Some((
+        return Some(StatusProblem::new(
             Reason::StableCutOff,
             format!(
                 "{lost} not found, so no request reaches the pods through it; \
@@ -70,7 +67,7 @@ pub(super) fn problem(
     Some(if let Some(problem) = first_version::problem(agent, state).or_else(|| release_check::problem(agent, state)) {
         problem
     } else if state.has_futile_revert() {
-        (
+        StatusProblem::new(
             Reason::RevertWithoutEffect,
             format!(
                 "{} has applied the revert, but Deployment {key} still has the reverted version; \
@@ -79,14 +76,14 @@ pub(super) fn problem(
             ),
         )
     } else if let Some(why) = objects.rival_autoscaler() {
-        (Reason::OtherAutoscaler, format!("not guarded: {why}"))
+        StatusProblem::new(Reason::OtherAutoscaler, format!("not guarded: {why}"))
     } else if pods > 0 {
         let when = if state.stable.is_some() {
             ", or with `kubectl scale` if git has 0; to scale the agent, set its `runtime.replicas`"
         } else {
             " once the stable pods are ready"
         };
-        (
+        StatusProblem::new(
             Reason::OriginalHasPods,
             format!(
                 "not guarded: Deployment {key} has {}, so each change reaches users untested; \
@@ -95,7 +92,7 @@ pub(super) fn problem(
             ),
         )
     } else if OnEdit::of(live) != OnEdit::RolloutAll {
-        (
+        StatusProblem::new(
             Reason::NotRolledOut,
             "not guarded: changes reach all pods at once; set `rollout.preset: safe`, without `serin.dev/on-edit`"
                 .to_owned(),
@@ -168,7 +165,7 @@ pub(super) fn real_share(agent: &AgentContext<'_>, state: &RolloutState) -> Opti
 
 /// How many releases stable lacks, if newer ones have replaced others.
 pub(super) fn releases_behind(state: &RolloutState) -> Option<String> {
-    let record = state.followed.as_ref().filter(|record| !record.replaced.is_empty() && !record.is_in_place)?;
+    let record = state.followed.as_ref().filter(|record| !record.replaced.is_empty() && record.mode.runs_pods())?;
     let bound = if record.replaced.len() == MAX_REPLACED { "at least " } else { "" };
     let count = record.replaced.len() + usize::from(!record.is_reverted());
     Some(format!("stable is {bound}{} behind", counted(count, "release")))

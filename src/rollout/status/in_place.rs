@@ -1,9 +1,9 @@
 //! The conditions of an agent with `follow.inPlace`.
 
-use super::conditions::{Condition, rollout_active, stalled, synced};
+use super::conditions::{AgentConditions, Condition, rollout_active, synced};
 use super::delivery;
+use super::problem::StatusProblem;
 use super::release_check::{self, MIGRATION_WARNING, revert_command};
-use super::released::{Released, WORKLOAD_JUST_CHANGED, of_rejection};
 use super::report::RolloutReport;
 use crate::api::conditions::{ConditionType, Reason};
 use crate::api::workload::revert_paths;
@@ -48,77 +48,34 @@ pub(super) fn unreverted_commits(agent: &AgentContext<'_>, state: &RolloutState)
     })
 }
 
-pub(super) fn conditions(
-    agent: &AgentContext<'_>,
-    next: &Transition,
-    report: &RolloutReport,
-    released: &Released,
-) -> Vec<Condition> {
+pub(super) fn conditions(agent: &AgentContext<'_>, next: &Transition, report: &RolloutReport) -> AgentConditions {
     let state = &next.state;
-    let mut conditions = vec![rollout_active(agent.world, next, report)];
-    conditions.extend(synced(agent.world).or_else(|| not_proven(agent)));
-    conditions.push(match problem(agent, state) {
-        Some((reason, why)) => Condition::is_false(ConditionType::Guarded, reason, why),
+    let mut all = vec![rollout_active(agent.world, next, report)];
+    all.extend(synced(agent.world).or_else(|| not_proven(agent)));
+    all.push(match problem(agent, state) {
+        Some(problem) => Condition::is_false(ConditionType::Guarded, problem.reason, problem.text()),
         None => Condition::is_true(ConditionType::Guarded, Reason::InPlace, scope(agent, state)),
     });
-    let is_open =
-        released.condition.as_ref().is_some_and(|it| it.reason == Reason::Progressing) && state.active.is_none();
-    let reconciling = match &released.details {
-        Some(details) if is_open => {
-            Some(Condition::is_true(ConditionType::Reconciling, Reason::Progressing, &details.message))
-        }
-        Some(_) | None => None,
-    };
-    conditions.extend(released.condition.clone());
-    conditions.push(ready(agent, state));
-    conditions.extend(stalled(&conditions).or(reconciling));
-    conditions
-}
-
-/// The reason and the message of the condition `Released`.
-pub(super) fn verdict(agent: &AgentContext<'_>, next: &Transition) -> (Reason, String) {
-    let state = &next.state;
-    let pending = |message: &str| (Reason::Progressing, message.to_owned());
-    if agent.is_settling() {
-        return pending(WORKLOAD_JUST_CHANGED);
-    }
-    if let Some(verdict) = delivery::partial(agent, state).or_else(|| release_check::verdict(agent, state)) {
-        return verdict;
-    }
-    if let Some(rejected) = rejection(agent, state) {
-        return of_rejection(agent, next, rejected);
-    }
-    let check = state.release_check().filter(|check| check.test.version == agent.stable.digest);
-    if agent.candidate.is_some() || state.active.is_some() || check.is_none() {
-        return pending("the running release has no verdict yet");
-    }
-    if let Some(message) = release_check::pending(agent, state) {
-        return pending(&message);
-    }
-    match missing_pods(agent, state) {
-        Some((Reason::PodsFailing, why)) => (Reason::Rejected, why),
-        Some((_, why)) => pending(&why),
-        None => (Reason::Stable, format!("users get {}", agent.stable.title())),
-    }
+    all.push(ready(agent, state));
+    AgentConditions { all, progress: None }
 }
 
 fn rejection<'a>(agent: &AgentContext<'_>, state: &'a RolloutState) -> Option<&'a RejectedCandidate> {
     state.rejection(&agent.candidate.as_ref()?.digest)
 }
 
-fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<(Reason, String)> {
+fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<StatusProblem> {
     // Pods that are on their way need no person. The release check reports them at the deadline.
     let is_starting = own_counts(agent).is_some_and(|own| own.lacks_pods());
     if !is_starting && let Some(why) = leave::why_canaries_stay(agent.world) {
-        return Some((Reason::NotTested, why));
+        return Some(StatusProblem::new(Reason::NotTested, why));
     }
     if rejection(agent, state).is_none() {
         return release_check::problem(agent, state).or_else(|| delivery::failure(agent, state));
     }
     let message = "the workload keeps the rejected release until you deploy a revert or a fix";
-    let warning =
-        if release_check::has_new_image(agent, state) { format!("; {MIGRATION_WARNING}") } else { String::new() };
-    Some((Reason::ReleaseFailed, format!("{message}{warning}")))
+    let problem = StatusProblem::new(Reason::ReleaseFailed, message);
+    Some(if release_check::has_new_image(agent, state) { problem.then(MIGRATION_WARNING) } else { problem })
 }
 
 fn scope(agent: &AgentContext<'_>, state: &RolloutState) -> String {
@@ -146,7 +103,7 @@ fn ready(agent: &AgentContext<'_>, state: &RolloutState) -> Condition {
 }
 
 /// With `Recreate`, each release has no pod for a while. That needs no person.
-fn missing_pods(agent: &AgentContext<'_>, state: &RolloutState) -> Option<(Reason, String)> {
+pub(super) fn missing_pods(agent: &AgentContext<'_>, state: &RolloutState) -> Option<(Reason, String)> {
     if counts(agent).is_some_and(|counts| counts.ready > 0 || counts.desired == 0) {
         return None;
     }

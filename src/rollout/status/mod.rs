@@ -10,12 +10,13 @@ mod guarded;
 mod images;
 mod in_place;
 mod outage;
+mod problem;
 pub(crate) mod release_check;
-pub(crate) mod released;
 pub(crate) mod report;
 pub(crate) mod revert;
 mod traffic;
 mod unsupported;
+pub(crate) mod verdict;
 pub(crate) mod waits_for;
 
 use conditions::{Condition, conditions, not_reconciled, synced};
@@ -24,6 +25,7 @@ use serde_json::{Map, Value, json};
 
 use crate::api::FieldError;
 use crate::api::conditions::{ConditionType, Reason};
+use crate::api::workload::RolloutMode;
 use crate::apply::drift::overwritten;
 use crate::apply::{owned_fields, remove_additions};
 use crate::object::{FieldManager, Object, Part};
@@ -36,6 +38,7 @@ use crate::rollout::rules::outcome::Transition;
 use crate::rollout::state::active::{ActiveRollout, Phase, StepProgress};
 use crate::rollout::status::details::StatusDetails;
 use crate::rollout::status::report::RolloutReport;
+use crate::rollout::status::verdict::released;
 use crate::rollout::writes::workloads::WorkloadErrors;
 
 pub(crate) use conditions::why_not_synced;
@@ -47,16 +50,21 @@ pub(crate) fn render(
     report: &RolloutReport,
     problems: &WorkloadErrors,
 ) -> Object {
-    let stable = if agent.is_in_place() { in_place::counts(agent) } else { agent.stable_deployment.clone() };
+    let stable = if agent.mode.runs_pods() { agent.stable_deployment.clone() } else { in_place::counts(agent) };
     let stable = stable.as_ref();
     let candidate = agent.candidate_deployment.as_ref();
     let ready = stable.into_iter().chain(candidate).map(|deployment| deployment.ready).sum();
-    let released = released::render(agent, next);
-    let conditions = if agent.is_in_place() {
-        in_place::conditions(agent, next, report, &released)
-    } else {
-        conditions(agent, next, report, problems, ready, released.condition)
+    let mut conditions = match agent.mode {
+        RolloutMode::Canary => conditions(agent, next, report, problems, ready),
+        RolloutMode::InPlace => in_place::conditions(agent, next, report),
     };
+    let released = released::render(agent, next, &conditions, report.revert.as_ref());
+    // Without pods of its own, Serin has nothing else in progress than the verdict.
+    if !agent.mode.runs_pods() && next.state.active.is_none() {
+        let is_open = released.condition.as_ref().is_some_and(|condition| condition.reason == Reason::Progressing);
+        conditions.progress = released.details.as_ref().filter(|_| is_open).map(|details| details.message.clone());
+    }
+    let conditions = conditions.finish(released.condition);
     let phase = if conditions.iter().any(Condition::is_failure) {
         "Failed"
     } else if ready > 0 {
@@ -81,8 +89,12 @@ pub(crate) fn render(
     if let Some(rollout) = rollout(agent, report, problems) {
         status.insert("rollout".into(), rollout);
     }
-    let details =
-        StatusDetails { release: released.details, revert: report.revert.clone(), ..StatusDetails::default() };
+    let details = StatusDetails {
+        release: released.details,
+        revert: report.revert.clone(),
+        warnings: Vec::from_iter(next.state.unguarded_warning()),
+        ..StatusDetails::default()
+    };
     if !details.is_empty() {
         status.insert("details".into(), json!(details));
     }

@@ -2,6 +2,7 @@
 //! message has the command that ends the outage.
 
 use super::conditions::why_not_synced;
+use super::problem::StatusProblem;
 use crate::api::conditions::Reason;
 use crate::api::workload::{CutOff, pod_source};
 use crate::rollout::input::context::AgentContext;
@@ -17,7 +18,7 @@ use crate::workload::AgentSide;
 
 const NO_ANSWER_YET: &str = "stable has not answered a test message yet";
 
-pub(super) fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<(Reason, String)> {
+pub(super) fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<StatusProblem> {
     // Otherwise Serin is replacing these pods.
     if agent.stable_deployment.as_ref().and_then(|stable| stable.digest.as_ref()) != Some(&agent.stable.digest) {
         return lost_references(agent, state);
@@ -30,7 +31,7 @@ pub(super) fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<
                 "the pods of your Deployment serve instead; when their version is promoted, and before the next \
                  `helm upgrade`, run `kubectl scale {deployment} --replicas=0`"
             );
-            return Some((Reason::StableCutOff, format!("{cause}; {advice}")));
+            return Some(StatusProblem::new(Reason::StableCutOff, cause).then(advice));
         }
         let rollout = if agent.cut_off(AgentSide::Candidate).is_none() { state.active.as_ref() } else { None };
         // Only one notification is sent, and the Service arrives before the template.
@@ -41,11 +42,11 @@ pub(super) fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<
                 agent.total_replicas().max(1)
             )
         });
-        return Some((Reason::StableCutOff, format!("{cause}; {advice}")));
+        return Some(StatusProblem::new(Reason::StableCutOff, cause).then(advice));
     }
     if let Some(cut_off) = cut_off_while_not_synced(agent) {
         let advice = "deploy the previous Service, or correct the error in the condition Synced";
-        return Some((Reason::StableCutOff, format!("{}; {advice}", describe(&cut_off))));
+        return Some(StatusProblem::new(Reason::StableCutOff, describe(&cut_off)).then(advice));
     }
     let finding = finding(agent, state);
     let restart = format!("if a Secret has changed, run `kubectl rollout restart {deployment}`");
@@ -53,7 +54,9 @@ pub(super) fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<
         && let Some(failure) = state.pods.timers.failure.as_ref().filter(|failure| failure.is_kept)
     {
         let finding = finding.as_deref().unwrap_or(NO_ANSWER_YET);
-        return Some((Reason::StableNotAnswering, format!("{finding}; {}", of_kept(agent, state, rollout, failure))));
+        return Some(
+            StatusProblem::new(Reason::StableNotAnswering, finding).then(of_kept(agent, state, rollout, failure)),
+        );
     }
     // A restart would not help.
     if state.active.is_none()
@@ -69,11 +72,13 @@ pub(super) fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<
     };
     let has_stand_in = state.pods.running.stand_in.is_some();
     if let Some(finding) = finding.as_deref().or(has_stand_in.then_some(NO_ANSWER_YET)) {
-        return Some((Reason::StableNotAnswering, format!("{finding}; {advice}")));
+        return Some(StatusProblem::new(Reason::StableNotAnswering, finding).then(advice));
     }
     if let Some(CheckResult::Failed(why)) = state.pods.running.retest.as_ref().map(|test| &test.result) {
-        let message = format!("stable fails its tests after the rollback ({why}); correct any outdated test; {advice}");
-        return Some((Reason::StableFailsTests, message));
+        let message = format!("stable fails its tests after the rollback ({why})");
+        return Some(
+            StatusProblem::new(Reason::StableFailsTests, message).then("correct any outdated test").then(advice),
+        );
     }
     lost_references(agent, state)
 }
@@ -131,7 +136,7 @@ fn way_forward(agent: &AgentContext<'_>, state: &RolloutState) -> Option<String>
     Some(format!("if the rolled-back release has broken it, as with a migration, {command}"))
 }
 
-fn lost_references(agent: &AgentContext<'_>, state: &RolloutState) -> Option<(Reason, String)> {
+fn lost_references(agent: &AgentContext<'_>, state: &RolloutState) -> Option<StatusProblem> {
     let lost = some_of(&agent.world.other_tool.as_ref()?.lost);
     if lost.is_empty() {
         return None;
@@ -156,7 +161,7 @@ fn lost_references(agent: &AgentContext<'_>, state: &RolloutState) -> Option<(Re
     } else {
         format!("to end the outage, run {scale}; {cause}")
     };
-    Some((Reason::ReferenceLost, message))
+    Some(StatusProblem::new(Reason::ReferenceLost, message))
 }
 
 /// A spec that is not applied keeps the previous Service, so only the live one shows the outage.

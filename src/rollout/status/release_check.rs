@@ -2,6 +2,7 @@
 
 use jiff::SignedDuration;
 
+use super::problem::StatusProblem;
 use crate::api::conditions::Reason;
 use crate::api::duration::elapsed;
 use crate::ids::CommitSha;
@@ -13,7 +14,7 @@ use crate::rollout::state::check::{CheckCause, CheckResult};
 use crate::rollout::state::measurement_error::MeasurementError;
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::release_check::ReleaseCheck;
-use crate::text::{counted, some_of};
+use crate::text::some_of;
 
 /// How long a release may give no answer. A short outage of a vendor needs nobody.
 const OUTAGE_TIME: SignedDuration = SignedDuration::from_secs(90);
@@ -24,7 +25,7 @@ pub(crate) const MIGRATION_WARNING: &str =
 const MAY_BE_OUTAGE: &str = "an outage of the model's vendor looks the same, so Serin keeps testing";
 
 /// Why the release needs a person. The reason is `ReleaseFailed` or `NotTested`.
-pub(super) fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<(Reason, String)> {
+pub(super) fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<StatusProblem> {
     let check = state.release_check()?;
     if let Some(rollout) = &state.active {
         return of_rollout(agent, state, rollout, check);
@@ -33,19 +34,13 @@ pub(super) fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<
         return None;
     }
     match (readiness::of_app(agent, check), &check.test.result) {
-        (Readiness::Blocked(why), _) => Some((Reason::NotTested, why)),
-        (_, CheckResult::Failed(why)) => Some((Reason::ReleaseFailed, failure(check, why))),
+        (Readiness::Blocked(why), _) => Some(StatusProblem::new(Reason::NotTested, why)),
+        (_, CheckResult::Failed(why)) => Some(failure(check, why)),
         (_, CheckResult::NotRun(why)) if elapsed(check.since, check.test.at) >= agent.progress_deadline() => {
-            Some((Reason::NotTested, cannot_test(why)))
+            Some(StatusProblem::new(Reason::NotTested, cannot_test(why)))
         }
         _ => None,
     }
-}
-
-/// The same as a verdict for the condition `Released`.
-pub(super) fn verdict(agent: &AgentContext<'_>, state: &RolloutState) -> Option<(Reason, String)> {
-    let (reason, message) = problem(agent, state)?;
-    Some((if reason == Reason::ReleaseFailed { Reason::Rejected } else { Reason::Refused }, message))
 }
 
 /// What blocks or fails the pods that another tool runs. A crashing pod can look healthy between
@@ -80,12 +75,8 @@ pub(super) fn warnings(agent: &AgentContext<'_>, state: &RolloutState) -> Vec<St
         warnings.push(format!("cannot run the edited tests, retrying: {why}"));
     } else if let Some(CheckResult::Tolerated(why)) = state.release_check().map(|check| &check.test.result) {
         warnings.push(format!("the running release has not passed all tests ({why})"));
-    } else if let Some(known) = state.release_check().and_then(|check| check.evidence.known_failures.as_ref())
-        && agent.is_in_place()
-        && !known.is_empty()
-    {
-        warnings.push(format!("the verdicts ignore {} that stable has not passed", counted(known.len(), "case")));
     }
+    warnings.extend(state.unguarded_warning());
     if agent.world.app.as_ref().is_some_and(|app| app.lacks_stateful_sets) {
         warnings.push("StatefulSets are not checked; set Serin's Helm value `rbac.statefulSets: true`".to_owned());
     }
@@ -99,7 +90,7 @@ pub(super) fn has_new_image(agent: &AgentContext<'_>, state: &RolloutState) -> b
 /// The verdict on a commit that a failed check suspects.
 pub(super) fn of_suspect(check: &ReleaseCheck) -> String {
     match &check.test.result {
-        CheckResult::Failed(why) => failure(check, why),
+        CheckResult::Failed(why) => failure(check, why).text(),
         _ => "the app failed its tests after this commit, and has changed since".to_owned(),
     }
 }
@@ -113,10 +104,10 @@ fn of_rollout(
     state: &RolloutState,
     rollout: &ActiveRollout,
     check: &ReleaseCheck,
-) -> Option<(Reason, String)> {
+) -> Option<StatusProblem> {
     let Phase::Stepping(progress) = &rollout.phase else { return None };
     if let Readiness::Blocked(why) = readiness::of_own(agent, check) {
-        return Some((Reason::NotTested, why));
+        return Some(StatusProblem::new(Reason::NotTested, why));
     }
     if elapsed(progress.problem.as_ref()?.since, agent.now) < OUTAGE_TIME {
         return None;
@@ -131,19 +122,16 @@ fn of_rollout(
         }
         MeasurementError::NeitherAnswers | MeasurementError::NoData | MeasurementError::Unavailable => return None,
     };
-    let mut sentences = vec![finding, MAY_BE_OUTAGE.to_owned()];
+    let mut problem = StatusProblem::new(Reason::ReleaseFailed, format!("{finding}; {MAY_BE_OUTAGE}"));
     if let Some(record) = state.followed.as_ref().filter(|record| !record.is_reverted()) {
-        sentences.extend(revert_advice(&record.unpromoted_commits()));
+        problem.next.extend(revert_advice(&record.unpromoted_commits()));
     }
-    if has_new_image(agent, state) {
-        sentences.push(MIGRATION_WARNING.to_owned());
-    }
-    Some((Reason::ReleaseFailed, sentences.join("; ")))
+    Some(if has_new_image(agent, state) { problem.then(MIGRATION_WARNING) } else { problem })
 }
 
-fn failure(check: &ReleaseCheck, why: &str) -> String {
+fn failure(check: &ReleaseCheck, why: &str) -> StatusProblem {
     let mut sentences = vec![format!("the running release fails: {why}")];
-    let changed = some_of(check.changed_siblings().into_iter().filter(|name| !why.contains(name)));
+    let changed = some_of(check.changed_siblings());
     if check.evidence.follows_rollback {
         sentences
             .push("the last good version is back, so look for a migration or a cause outside the release".to_owned());
@@ -153,11 +141,12 @@ fn failure(check: &ReleaseCheck, why: &str) -> String {
     if check.test.error == Some(MeasurementError::NoAnswer) {
         sentences.push(MAY_BE_OUTAGE.to_owned());
     }
-    if let Some(advice) = revert_advice(&Vec::from_iter(&check.evidence.suspects)) {
-        sentences.push(advice);
-        sentences.extend(check.has_new_sibling_image().then(|| MIGRATION_WARNING.to_owned()));
+    let problem = StatusProblem::new(Reason::ReleaseFailed, sentences.join("; "));
+    match revert_advice(&Vec::from_iter(&check.evidence.suspects)) {
+        Some(advice) if check.has_new_sibling_image() => problem.then(advice).then(MIGRATION_WARNING),
+        Some(advice) => problem.then(advice),
+        None => problem,
     }
-    sentences.join("; ")
 }
 
 /// Git requires `-m 1` for a merge commit, and accepts it for any other.

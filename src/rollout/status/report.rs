@@ -145,7 +145,8 @@ pub(crate) fn waits_for(agent: &AgentContext<'_>, next: &Transition, decision: O
         None => in_phase,
     }?;
     // A freeze holds no test of a release that users already get.
-    let waits_for = if agent.is_in_place() { waits_for } else { waits_for.with_freezes(&agent.world.blockers.freezes) };
+    let waits_for =
+        if agent.mode.runs_pods() { waits_for.with_freezes(&agent.world.blockers.freezes) } else { waits_for };
     Some(WaitsFor { problem: waits_for.problem.or_else(|| background_problem(agent, next)), ..waits_for })
 }
 
@@ -260,7 +261,7 @@ fn message(agent: &AgentContext<'_>, next: &Transition, waiting: Option<&str>) -
         revert::outdated_tests(&next.state),
         in_place::unreverted_commits(agent, &next.state),
         traffic::caveat(agent, &next.state).map(str::to_owned),
-        images::pending_pull(agent, &next.state).filter(|_| !agent.is_in_place()),
+        images::pending_pull(agent, &next.state).filter(|_| agent.mode.runs_pods()),
         first_version::pending_test(agent, &next.state),
         room,
         refused,

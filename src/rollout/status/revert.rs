@@ -76,7 +76,7 @@ pub(super) fn reverting(agent: &AgentContext<'_>, next: &Transition) -> Option<S
     let title = &rejected.candidate.title;
     Some(match agent.world.version_origin {
         VersionOrigin::Git => format!("git still has {title}; {REVERTING}"),
-        VersionOrigin::Cluster(_) if agent.is_in_place() => SEARCHING.to_owned(),
+        VersionOrigin::Cluster(_) if !agent.mode.pushes_reverts() => SEARCHING.to_owned(),
         // `serin wait` of 0.4.0 waits for the revert only with these words.
         VersionOrigin::Cluster(_) if has_commit_to_revert(agent, &next.state, rejected) => {
             format!("{DEPLOYMENT_HAS}, {title}; the rollback is not in git yet, and {REVERTING}")

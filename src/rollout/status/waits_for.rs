@@ -119,6 +119,9 @@ impl WaitsFor {
             WaitReason::CannotMeasure { message, is_overdue, .. } => {
                 Self { needs_person: *is_overdue, problem: Some(message.clone()), ..Self::of(WaitCause::MetricValue) }
             }
+            WaitReason::EarlierStage { what, has_rejected, .. } => {
+                Self { needs_person: *has_rejected, ..Self::new(WaitCause::EarlierStage, what) }
+            }
             WaitReason::Samples { max_samples, .. } => {
                 Self { max_samples: max_samples.clone(), ..Self::of(WaitCause::Measurements) }
             }

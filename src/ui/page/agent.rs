@@ -6,7 +6,7 @@ use std::sync::Arc;
 use askama::Template;
 
 use crate::api::analysis::verdict::comparison::STABLE_SUFFIX;
-use crate::api::conditions::Reason;
+use crate::api::workload::RolloutMode;
 use crate::git::CommitInfo;
 use crate::git::checkout::MAIN_BRANCH;
 use crate::ids::{AgentKey, BranchName, CommitSha, RolloutId};
@@ -160,8 +160,7 @@ impl<'a> AgentPage<'a> {
             StepState::Pending => true,
             StepState::Done | StepState::Skipped => false,
         };
-        let analyses =
-            self.active.iter().flat_map(|view| &view.steps).filter(|step| step.what.starts_with("analysis "));
+        let analyses = self.active.iter().flat_map(|view| &view.steps).filter(|step| step.is_analysis());
         analyses.filter(is_open).filter(|step| metrics.iter().all(|metric| metric.step != step.step)).collect()
     }
 
@@ -181,12 +180,6 @@ impl<'a> AgentPage<'a> {
         };
         let metrics = self.details.rollout.iter().flat_map(|rollout| &rollout.metrics);
         metrics.filter_map(|metric| summary(&metric.record)).collect()
-    }
-
-    /// The commit with which Serin has rolled the rollout back.
-    fn rollback_commit(&self) -> Option<&CommitSha> {
-        let commit = self.details.rollout.as_ref()?.decision_commit.as_ref()?;
-        self.commit(commit)?.subject.contains("roll back ").then_some(commit)
     }
 
     /// What a person can do now: each action, and the command that makes its commit.
@@ -210,16 +203,14 @@ impl<'a> AgentPage<'a> {
             let is_hash = commit.short().chars().all(|c| c.is_ascii_hexdigit());
             (is_idle && is_hash).then(|| format!("git revert {}", commit.short()))
         };
-        let is_deployed = status.conditions.iter().any(|condition| condition.reason == Reason::NotPromoted.to_string());
-        let retry = match status.deploy_record() {
-            _ if !is_rejected => None,
-            _ if status.can_retry() => Some(serin("retry", &agent)),
-            Some(record) if record.is_reverted() || !is_deployed => self.rollback_commit().and_then(revert),
-            Some(_) | None => Some(serin("retry", &agent)),
-        };
+        // Unless another tool deploys the version, `serin retry` finds it in Serin's own manifests.
+        let is_in_manifest = is_rejected && status.deploy_record().is_none() && view.health != AgentHealth::Invalid;
+        let retry = (status.can_retry() || is_in_manifest).then(|| serin("retry", &agent));
         let can_publish = is_idle && !self.details.is_in_chart && !status.lacks_pack();
-        let abort =
-            if status.is_in_place() { "Reject it, and prepare its revert" } else { "Return to the stable version" };
+        let abort = match status.mode() {
+            RolloutMode::Canary => "Return to the stable version",
+            RolloutMode::InPlace => "Reject it, and prepare its revert",
+        };
         let all = [
             is_paused.then(|| ("Go on to the next step", serin("resume", &agent))),
             is_open.then(|| ("Skip the remaining steps", serin("promote", &agent))),
@@ -242,7 +233,7 @@ fn rests_after_rollback(view: &AgentView, outlook: &AgentOutlook) -> bool {
         && view.status.deploy_record().is_some_and(DeployRecord::is_reverted);
     (outlook.then.is_none() || awaits_revert)
         && view.status.last_outcome.as_ref().is_some_and(|last| {
-            let is_replaced = view.status.is_in_place() && !view.status.has_only_rejected(last.reason.as_deref());
+            let is_replaced = !view.status.mode().runs_pods() && !view.status.has_only_rejected(last.reason.as_deref());
             last.outcome == RolloutOutcome::RolledBack && !is_replaced
         })
 }

@@ -170,3 +170,23 @@ fn the_rules_of_the_engine_do_not_ask_whether_an_agent_is_followed() {
     }
     assert_none(&found, "use `IsolationRules`, `World::other_tool` or `World::version_origin` instead:");
 }
+
+#[test]
+fn no_decision_searches_a_message_of_serin() {
+    let search = Regex::new(
+        r"\b(message|detail|why|error|cause|summary|warning)(\(\))?\.(contains|starts_with|ends_with|strip_\w+|r?split_once)\(",
+    )
+    .unwrap();
+    // The first reads the statuses of earlier releases. The others only lay out a text.
+    let exempt = ["report/old", "report/statements", "rollout/rules/pack_content"];
+    let words_of_kubernetes = ["\"exceeded quota\"", "\"must specify\"", "contains(\"limit\")"];
+    let checked = ["rollout", "report", "follow", "reconcile", "notification", "cli/wait", "cli/status", "ui/page"];
+    let mut found = Vec::new();
+    for source in source::product().filter(|source| checked.iter().any(|directory| source.is_in(directory))) {
+        if !exempt.iter().any(|directory| source.is_in(directory)) {
+            found.extend(source.find(&search));
+        }
+    }
+    found.retain(|line| !words_of_kubernetes.iter().any(|words| line.contains(words)));
+    assert_none(&found, "use an enum such as `MeasurementError` or `VerdictCause` instead:");
+}

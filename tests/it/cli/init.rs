@@ -10,7 +10,7 @@ use crate::support::git_clone::hermetic_git;
 
 pub(super) const DEPLOYMENT: &str = include_str!("../../../src/cli/init/deployment.yaml");
 
-pub(super) fn repository(files: &[(&str, &str)]) -> TempDir {
+pub(crate) fn repository(files: &[(&str, &str)]) -> TempDir {
     let directory = tempfile::tempdir().unwrap();
     for arguments in [&["init", "--quiet"][..], &["remote", "add", "origin", "https://me:secret@git.example.com/a.git"]]
     {

@@ -18,7 +18,7 @@ mod frameworks;
 mod gate;
 mod goals;
 mod help;
-mod init;
+pub(crate) mod init;
 mod istio;
 pub(crate) mod overlay;
 mod pack;

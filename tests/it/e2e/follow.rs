@@ -14,7 +14,7 @@ use crate::support::until;
 const VALUES: &str = "app/values.yaml";
 
 /// Deploys an app with 0 replicas, and pushes its values and then its agent.
-async fn add_app(site: &Site) {
+pub(super) async fn add_app(site: &Site) {
     for (path, object) in app(&site.namespace, AGENT, "1.0.0") {
         site.plane.create(&path, &object).await;
     }

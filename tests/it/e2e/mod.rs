@@ -11,6 +11,8 @@ mod daemon;
 mod edits;
 mod external;
 mod follow;
+mod init_in_place;
+mod shared_files;
 mod forgery;
 mod git_actions;
 mod hooks;

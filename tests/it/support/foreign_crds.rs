@@ -48,6 +48,13 @@ pub(crate) fn gateway_api() -> [Value; 7] {
     })
 }
 
+/// The CRD of Argo CD's Application, whose status is no subresource.
+pub(crate) fn application() -> Value {
+    let mut crd = open_crd("argoproj.io", "Application", "applications", &["v1alpha1"]);
+    crd["spec"]["versions"][0]["subresources"] = json!({});
+    crd
+}
+
 /// The CRD of a kind in a file with several. The others are large, and are not parsed.
 fn find(text: &str, kind: &str) -> Value {
     let document = text.split("\n---\n").find(|document| document.contains(&format!("listKind: {kind}List\n")));

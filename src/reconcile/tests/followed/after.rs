@@ -26,6 +26,18 @@ pub(super) fn with_staging() -> AgentTest {
     test
 }
 
+/// Staging has rejected the prompt `rude`.
+pub(super) fn with_rejecting_staging() -> AgentTest {
+    let mut test = with_staging();
+    test.push_files(&[(
+        "prod/early.yaml",
+        test.in_git("prod/early.yaml").replace("steps: [{setWeight: 100}]", STEPS).replace("revertPaths: [app]", ""),
+    )]);
+    test.cluster.edit("helm", &key(Kind::CONFIG_MAP, "early"), |live| live.set(&["data", "PROMPT"], "rude")).unwrap();
+    test.run_for(120);
+    test
+}
+
 #[test]
 fn a_prompt_starts_only_after_staging_has_promoted_the_same_text() {
     let mut test = with_staging();

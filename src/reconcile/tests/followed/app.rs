@@ -2,12 +2,15 @@
 
 use parking_lot::Mutex;
 
+use super::tools::{APPLICATION, applied_by};
 use super::*;
 use crate::api::workload::followed_deployment;
 use crate::git_host::simulated::SimulatedHost;
 use crate::git_host::{MergeMethod, RequestPolicy, RequestUse};
 
 pub(super) const APP: &str = "app/app.yaml";
+/// A file outside of `revertPaths`, whose text the tool appends to the tag of the agent.
+pub(super) const SHARED: &str = "shared/suffix.txt";
 pub(super) const TESTS: &str = "prod/smoke.yaml";
 pub(super) const CHECK: &str = "steps: [{analysis: {templateName: smoke}}]";
 
@@ -91,14 +94,55 @@ impl AppTest {
 
     /// Applies what git has, as plain Helm does: without naming a commit.
     pub(super) fn deploy(&mut self, seconds: i64) {
-        for document in self.test.in_git(APP).split("---\n") {
+        self.apply();
+        self.test.run_for(seconds);
+    }
+
+    pub(super) fn apply(&self) {
+        for document in self.rendered(&self.tip()).split("---\n") {
             let mut object = Object::from_value(serde_saphyr::from_str(document).unwrap()).unwrap();
             object.merge(
                 &json!({"metadata": {"namespace": "prod", "annotations": {"meta.helm.sh/release-name": "bot"}}}),
             );
             self.test.cluster.apply_as("helm", &object).unwrap();
         }
-        self.test.run_for(seconds);
+    }
+
+    pub(super) fn rendered(&self, commit: &CommitSha) -> String {
+        let files = self.test.repository.files(commit);
+        let read = |file| files.get(&TreePath::new(file)).map_or("", |text| str::from_utf8(text).unwrap());
+        read(APP).replace(" # by hand", &format!("{} # by hand", read(SHARED)))
+    }
+
+    /// From now on, an Application with automated sync applies the app.
+    pub(super) fn use_argo_cd(&mut self) {
+        let spec = json!({"source": {"targetRevision": "main"}, "syncPolicy": {"automated": {}}});
+        self.test.tool_reports(APPLICATION, &json!({"spec": spec}));
+        self.patch(&json!({"metadata": applied_by(APPLICATION)}), 0);
+        self.commit("README.md", "Argo CD");
+        self.sync(60);
+    }
+
+    /// Argo CD deploys the last commit.
+    pub(super) fn sync(&mut self, seconds: i64) {
+        self.report_sync();
+        self.deploy(seconds);
+    }
+
+    pub(super) fn report_sync(&self) {
+        let tip = self.tip();
+        let sync = json!({"status": "Synced", "revision": tip, "comparedTo": {"source": {"targetRevision": "main"}}});
+        let operation = json!({"phase": "Succeeded", "syncResult": {"revision": tip}});
+        self.test.tool_reports(
+            APPLICATION,
+            &json!({"status": {"sync": sync, "operationState": operation, "conditions": null}}),
+        );
+    }
+
+    pub(super) fn commit(&mut self, file: &str, text: &str) -> CommitSha {
+        self.test.write(file, text);
+        self.test.fetch();
+        self.tip()
     }
 
     pub(super) fn release(&mut self, old: &str, new: &str, seconds: i64) -> CommitSha {

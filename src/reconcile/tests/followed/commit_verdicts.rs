@@ -11,7 +11,7 @@ fn a_bad_commit_never_gets_the_verdict_of_the_release_before_or_after_it() {
     let bad = test.set("brief", "rude");
     test.run_looking(20, |test| test.assert_result(&bad, "Pending"));
     test.assert_result(&good, "Live(\"live");
-    assert!(last_commit_note(&test.live_agent().unwrap(), "").unwrap().contains(bad.short()));
+    assert!(last_commit_note(&test.live_agent().unwrap()).unwrap().contains(bad.short()));
     test.deploy();
     test.follow();
     test.run_looking(60, |test| assert!(!test.result_of(&bad).contains("Live")));
@@ -23,7 +23,7 @@ fn a_bad_commit_never_gets_the_verdict_of_the_release_before_or_after_it() {
     test.assert_result(&bad, "Failed(\"rolled back ");
     test.assert_result(&revert, "Live(\"live");
     test.assert_result(&good, "WasLive");
-    assert_eq!(last_commit_note(&test.live_agent().unwrap(), ""), None);
+    assert_eq!(last_commit_note(&test.live_agent().unwrap()), None);
 }
 
 #[test]

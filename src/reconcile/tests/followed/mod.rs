@@ -28,7 +28,9 @@ mod revert_scope;
 mod reverts;
 mod takeover;
 mod tools;
+mod waits;
 mod wording;
+mod current_problem;
 
 use std::collections::BTreeSet;
 

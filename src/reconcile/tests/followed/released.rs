@@ -4,14 +4,18 @@ use futures::FutureExt as _;
 
 use super::floating_tags::{push_image, with_latest};
 use super::*;
+use crate::cli::wait::simulated::LiveObjects;
 use crate::reconcile::follow::live::release_id;
-use crate::report::commit_result::ChangeResult;
 use crate::report::release_result::{AwaitedRelease, ReleaseWait};
+use crate::report::wait::ChangeResult;
 use crate::rollout::input::deployed::ReleaseId;
 
 impl AgentTest {
     fn live_release(&self) -> Option<ReleaseId> {
-        release_id(&*self.cluster, &self.cluster.workload_key("prod", "agent")).now_or_never().unwrap().unwrap()
+        release_id(&LiveObjects(&self.cluster), &self.cluster.workload_key("prod", "agent"))
+            .now_or_never()
+            .unwrap()
+            .unwrap()
     }
 
     /// What `serin wait --in-cluster --commit` says now.
@@ -26,6 +30,10 @@ impl AgentTest {
 
     pub(super) fn poll(&self, wait: &mut ReleaseWait) -> String {
         format!("{:?}", wait.result(self.live_release().as_ref(), self.live_agent().as_deref()))
+    }
+
+    pub(super) fn result_of_live_release(&self) -> ChangeResult {
+        self.begin_wait().result(self.live_release().as_ref(), self.live_agent().as_deref())
     }
 
     pub(super) fn begin_wait(&self) -> ReleaseWait {
@@ -131,18 +139,18 @@ fn a_release_that_serin_does_not_process_never_gets_the_earlier_verdict() {
 
     test.patch(Kind::AGENT_RUNTIME, &json!({"metadata": {"annotations": {"serin.dev/suspend": null}}}));
     test.patch(Kind::DEPLOYMENT, &json!({"spec": {"strategy": {"type": "Recreate"}}}));
-    test.assert_verdict("Unknown: Failed(\"not applied");
+    test.assert_verdict("Unknown: NotApplied(\"not applied");
 }
 
 #[test]
-fn a_refused_service_fails_the_wait_only_if_it_cuts_off_stable() {
+fn a_refused_service_fails_the_wait() {
     for (spec, verdict) in [
         (json!({"selector": {"app": "other"}}), "False: Failed(\"the Service no longer selects the stable pods"),
         (
             json!({"publishNotReadyAddresses": true, "ports": [{"port": 80, "targetPort": "web"}]}),
             "False: Failed(\"the Service targets port web",
         ),
-        (json!({"publishNotReadyAddresses": true}), "True: Live("),
+        (json!({"publishNotReadyAddresses": true}), "Unknown: NotApplied("),
     ] {
         let mut test = guarded("replicas: 2", STEPS);
         test.patch(Kind::SERVICE, &json!({"spec": spec}));

@@ -13,7 +13,7 @@ fn a_bad_prompt_gets_no_traffic_and_one_commit_reverts_it_beside_later_edits() {
     test.run_looking(60, |test| assert_eq!(test.serving(), [2, 0]));
     assert_eq!((test.in_git(VALUES), test.commits("roll back")), (FIRST.replace("chart: 7", "chart: 9"), 1));
     assert!(test.repository.log(&test.branch)[0].message.contains(commit.short()));
-    test.assert_status(AgentHealth::Progressing, "waiting for `helm upgrade` to deploy the revert that git has");
+    test.assert_status(AgentHealth::Progressing, "waiting for `helm upgrade` to deploy the revert commit");
     test.deploy();
     test.run_for(10);
     test.assert_status(AgentHealth::Healthy, "rolled back (analysis failed)");

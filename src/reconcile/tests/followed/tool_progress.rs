@@ -86,6 +86,27 @@ fn a_revert_that_needs_no_sync_ends_the_error_of_a_failed_one() {
 }
 
 #[test]
+fn a_hook_that_argo_cd_has_refused_does_not_complete_a_release() {
+    let mut test = in_sync(APPLICATION);
+    let commit = test.set("1.0.0\nprompt: brief", "2.0.0\nprompt: kind");
+    syncs(&test, &commit, "Failed", &json!([{"kind": "Job", "syncPhase": "PostSync", "status": "SyncFailed"}]));
+    test.cluster.edit("helm", &key(Kind::CONFIG_MAP, "prompt"), |live| live.set(&["data", "PROMPT"], "kind")).unwrap();
+    test.run_for(60);
+    assert_eq!(test.started_rollouts(), 0);
+}
+
+#[test]
+fn a_missing_secret_for_substitutions_does_not_fail_the_commit() {
+    let mut test = in_sync(KUSTOMIZATION);
+    let commit = test.set("brief", "kind");
+    let message = "post build failed for 'bot': substitute from 'Secret/vars' error: secrets \"vars\" not found";
+    let conditions = json!([{"type": "Ready", "status": "False", "reason": "BuildFailed", "message": message}]);
+    test.tool_reports(KUSTOMIZATION, &json!({"status": {"lastAttemptedRevision": commit, "conditions": conditions}}));
+    test.run_for(60);
+    test.assert_result(&commit, "Pending(\"Kustomization prod/bot reports BuildFailed");
+}
+
+#[test]
 fn a_failed_helm_hook_holds_a_new_prompt_only_if_it_runs_before_the_upgrade() {
     for (message, rollouts) in [("pre-upgrade hooks failed", 0), ("post-upgrade hooks failed", 1)] {
         let mut test = in_sync(RELEASE);

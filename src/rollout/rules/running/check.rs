@@ -31,10 +31,13 @@ pub(super) struct CheckTests<'a> {
 
 /// What one attempt has found, besides the result in its record.
 pub(super) struct CheckAttempt {
+    pub(super) cause: CheckCause,
     /// The IDs of the cases that the version has not passed.
     pub(super) failing_cases: BTreeSet<String>,
     /// Whether the check had failed before this attempt.
     pub(super) had_failed: bool,
+    /// Whether its result is final.
+    pub(super) has_ended: bool,
 }
 
 /// The worst result of all metrics.
@@ -123,9 +126,10 @@ pub(super) fn attempt(agent: &AgentContext<'_>, cause: CheckCause, next: &mut Tr
     }
 
     next.wake_by(agent.now);
-    *next.state.pods.running.check_mut(cause)? =
-        CheckRecord { at: agent.now, ..with_attempt(cause, before.clone(), worst) };
-    Some(CheckAttempt { failing_cases, had_failed: before.has_failed() })
+    let had_failed = before.has_failed();
+    let record = next.state.pods.running.check_mut(cause)?;
+    *record = CheckRecord { at: agent.now, ..with_attempt(cause, before, worst) };
+    Some(CheckAttempt { cause, failing_cases, had_failed, has_ended: !record.is_open() })
 }
 
 /// The measurement of each metric. `None`: some of them are still requested.

@@ -10,6 +10,7 @@
 //! | `release` | keeps the record of `follow.checkRelease`, with the results of earlier tests |
 //! | `changes` | notices that a part of the release has changed |
 //! | `readiness` | waits for the workloads of the app, and says which of them fail |
+//! | `unguarded` | remembers the cases that stable fails, for a warning |
 
 mod changes;
 mod check;
@@ -18,6 +19,7 @@ mod probe;
 pub(crate) mod readiness;
 mod release;
 mod schedule;
+mod unguarded;
 
 use crate::decision::RollbackReason;
 use crate::rollout::input::context::AgentContext;
@@ -53,9 +55,12 @@ pub(super) fn run_check(agent: &AgentContext<'_>, next: &mut Transition) {
         let is_open = |cause: &CheckCause| next.state.pods.running.check(*cause).is_some_and(CheckRecord::is_open);
         open.extend([CheckCause::FirstVersion, CheckCause::Rollback].into_iter().filter(is_open));
     }
-    let Some(cause) = schedule::first_of(&open) else { return };
-    let Some(attempt) = check::attempt(agent, cause, next) else { return };
-    release::note_attempt(cause, attempt, &mut next.state);
+    let attempt = schedule::first_of(&open).and_then(|cause| check::attempt(agent, cause, next));
+    let ended = attempt.as_ref().filter(|attempt| attempt.has_ended);
+    unguarded::update(agent, next, ended.map(|attempt| &attempt.failing_cases));
+    if let Some(attempt) = attempt {
+        release::note_attempt(attempt, &mut next.state);
+    }
 }
 
 fn update_retest(agent: &AgentContext<'_>, state: &mut RolloutState) {

@@ -76,7 +76,7 @@ fn open_check(agent: &AgentContext<'_>, check: &mut ReleaseCheck, next: &mut Tra
 /// Whether the agent is joining with canaries, whose first version has a check of its own.
 fn has_first_test(agent: &AgentContext<'_>) -> bool {
     let is_open = agent.state.pods.running.first_test.as_deref().is_some_and(CheckRecord::is_open);
-    !agent.is_in_place() && (is_open || agent.state.stable.is_none())
+    agent.mode.runs_pods() && (is_open || agent.state.stable.is_none())
 }
 
 /// Whether the revert has only returned the template to a version that has just passed its check.
@@ -110,10 +110,10 @@ fn has_pods(agent: &AgentContext<'_>) -> bool {
 }
 
 /// Keeps what an `attempt` says about later releases.
-pub(super) fn note_attempt(cause: CheckCause, attempt: CheckAttempt, state: &mut RolloutState) {
+pub(super) fn note_attempt(attempt: CheckAttempt, state: &mut RolloutState) {
     let Some(mut check) = state.pods.running.release_check.take() else { return };
-    match cause {
-        CheckCause::Release if check.test.is_open() => {
+    match attempt.cause {
+        CheckCause::Release if !attempt.has_ended => {
             if check.test.has_failed() && !attempt.had_failed {
                 note_failure(state, &mut check);
             }
@@ -223,7 +223,7 @@ fn note_promotion(agent: &AgentContext<'_>, state: &RolloutState, check: &mut Re
     if !has_all_steps {
         // A person has promoted this version, so the next run only records what it fails.
         evidence.known_failures = None;
-        if !has_changed_sibling && agent.world.app_error.is_none() && !agent.is_in_place() {
+        if !has_changed_sibling && agent.world.app_error.is_none() && agent.mode.runs_pods() {
             pass(state, check);
             check.test.inputs.clear();
         }

@@ -8,6 +8,7 @@ mod faults;
 mod trial;
 
 mod outages;
+mod verdicts;
 
 use crate::blame::tests::random::{self, SeededRandom};
 use trial::{Search, Trial, pick, seeds};
@@ -242,7 +243,7 @@ fn commits_after(test: &AgentTest, stable: &BTreeSet<String>) -> Vec<PodChange> 
 fn needs_choice(message: &str, unreleased: &[PodChange]) -> Result<bool, String> {
     let named = Vec::from_iter(unreleased.iter().filter(|change| message.contains(change.commit.short())));
     let earlier = &unreleased[1..];
-    let is_true = if message.contains("no test tells the commits") {
+    let is_true = if message.contains("any of the commits") {
         named.len() > 1
     } else if let Some((failed, _)) = message.split_once(" has already failed by itself") {
         let failed = failed.rsplit("the release of ").next().unwrap();

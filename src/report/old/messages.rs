@@ -3,13 +3,14 @@
 
 use crate::api::duration::{after, parse_duration};
 use crate::ids::CommitSha;
+use crate::report::StepView;
 use crate::report::status::AgentStatus;
 use crate::rollout::PhaseName;
 use crate::rollout::rules::waiting::WaitCause;
 use crate::rollout::status::OVERWRITES_NOTHING;
 use crate::rollout::status::details::{RevertState, StatusDetails};
-use crate::rollout::status::released::JUST_CHANGED;
 use crate::rollout::status::revert::{DEPLOYMENT_HAS, REVERTING, SEARCHING};
+use crate::rollout::status::verdict::released::JUST_CHANGED;
 use crate::rollout::status::waits_for::WaitsFor;
 
 impl AgentStatus {
@@ -30,7 +31,7 @@ impl AgentStatus {
     }
 
     /// Whether a blocked revert concerns this `commit`.
-    pub(super) fn suspects(&self, commit: &CommitSha) -> bool {
+    pub(in crate::report) fn suspects(&self, commit: &CommitSha) -> bool {
         match &self.details.revert {
             Some(RevertState::Blocked { commits, .. }) => commits.contains(commit),
             Some(RevertState::InProgress { .. } | RevertState::NotNeeded) => false,
@@ -39,8 +40,15 @@ impl AgentStatus {
     }
 }
 
+impl StepView {
+    /// The status branch has a step only as text.
+    pub(crate) fn is_analysis(&self) -> bool {
+        self.what.starts_with("analysis ")
+    }
+}
+
 /// Where the revert stands, by the `details` or else by the `message` of an agent.
-pub(super) fn revert_state(details: &StatusDetails, message: &str) -> RevertState {
+pub(in crate::report) fn revert_state(details: &StatusDetails, message: &str) -> RevertState {
     if let Some(state) = &details.revert {
         return state.clone();
     }
@@ -54,7 +62,7 @@ pub(super) fn revert_state(details: &StatusDetails, message: &str) -> RevertStat
     }
 }
 
-pub(super) fn waits_for(status: &AgentStatus) -> Option<WaitsFor> {
+pub(in crate::report) fn waits_for(status: &AgentStatus) -> Option<WaitsFor> {
     // Cut off the result of the last rollout, which can quote any words.
     let message = status.message.split("last rollout: ").next().unwrap_or_default();
     let rollout = status.rollout.as_ref();

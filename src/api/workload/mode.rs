@@ -1,0 +1,58 @@
+//! The two modes of a rollout, and what follows from them.
+//!
+//! `rollout/engine.rs` selects the state machine of a mode. Other code asks for the property that
+//! it needs, or matches on the mode to word a message.
+
+use super::WorkloadKind as _;
+use super::in_place::InPlaceWorkload;
+use crate::object::Object;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum RolloutMode {
+    /// Serin runs stable and the candidate, and splits the traffic between them.
+    #[default]
+    Canary,
+    /// Another tool runs the only version, and Serin tests it after users get it.
+    InPlace,
+}
+
+impl RolloutMode {
+    pub(crate) fn of(agent: &Object) -> Self {
+        Self::from_stored(InPlaceWorkload.is_selected_by(agent.spec()))
+    }
+
+    /// Stored data has the mode as the flag `inPlace`.
+    pub(crate) fn from_stored(in_place: bool) -> Self {
+        if in_place { Self::InPlace } else { Self::Canary }
+    }
+
+    pub(crate) fn to_stored(self) -> bool {
+        self == Self::InPlace
+    }
+
+    /// Whether Serin creates the pods, and so can hold a version back, restart it or remove it.
+    pub(crate) fn runs_pods(self) -> bool {
+        self == Self::Canary
+    }
+
+    /// Whether a second version confirms a failure, so that Serin may push its revert.
+    pub(crate) fn pushes_reverts(self) -> bool {
+        self == Self::Canary
+    }
+
+    /// What Serin does with a version that has failed.
+    pub(crate) fn rejection_verb(self) -> &'static str {
+        match self {
+            Self::Canary => "rolled back",
+            Self::InPlace => "rejected",
+        }
+    }
+
+    /// The field of `follow` that turns the release check on.
+    pub(crate) fn check_field(self) -> &'static str {
+        match self {
+            Self::Canary => "checkRelease",
+            Self::InPlace => "inPlace",
+        }
+    }
+}

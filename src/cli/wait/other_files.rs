@@ -1,0 +1,162 @@
+//! The result of a commit outside of `revertPaths`, which the tool of an agent may deploy too.
+
+use super::awaited::AwaitedCommits;
+use crate::api::deploy_tool::ProblemState;
+use crate::blame::is_documentation;
+use crate::ids::{AgentKey, CommitSha, TreePath};
+use crate::report::applied::SyncRecord;
+use crate::report::commit_result::{LIVE, LaterState};
+use crate::report::wait::ChangeResult;
+use crate::rollout::status::details::ReleaseDetails;
+
+/// Whether a tool may deploy a changed file for an agent. This guess never passes a release that
+/// Serin has seen. It only says how long to wait for one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum FileReach {
+    /// It is documentation, or a manifest that Serin applies.
+    Never,
+    /// It is prose, which can also be a prompt, or is in the `revertPaths` of another agent.
+    Unlikely,
+    Possible,
+}
+
+impl FileReach {
+    pub(super) fn of(file: &TreePath) -> Self {
+        let path = file.as_str();
+        let is_prose = [".md", ".mdx", ".rst", ".adoc", ".png", ".jpg", ".svg"].iter().any(|end| path.ends_with(end));
+        let is_in_docs = path.split('/').any(|directory| ["doc", "docs"].contains(&directory));
+        if is_documentation(file) || is_prose && is_in_docs {
+            Self::Never
+        } else if is_prose {
+            Self::Unlikely
+        } else {
+            Self::Possible
+        }
+    }
+}
+
+/// The wait for the tool of one agent.
+pub(super) struct AwaitedSync {
+    pub(super) agent: AgentKey,
+    pub(super) reach: FileReach,
+    pub(super) state: SyncState,
+    /// The last record of the tool without the commit.
+    pub(super) before: Option<SyncRecord>,
+    /// Whether the tool had a problem before the commit was pushed.
+    was_stuck: bool,
+}
+
+pub(super) enum SyncState {
+    /// The tool has not deployed the commit yet. The text names it, and its problem.
+    Behind(String),
+    /// It has given up. Another attempt can end that.
+    Failed(String),
+    /// The commit has come with a release.
+    Released { release: ReleaseName, result: ChangeResult },
+    /// It is deployed, and the workloads of the agent are as before.
+    Unchanged,
+    /// No tool reports it.
+    Unknown,
+}
+
+pub(super) enum ReleaseName {
+    Listed(CommitSha),
+    Digest(String),
+}
+
+impl AwaitedSync {
+    pub(super) fn new(agent: AgentKey, reach: FileReach) -> Self {
+        Self { agent, reach, state: SyncState::Behind(String::new()), before: None, was_stuck: false }
+    }
+
+    /// Takes note of the last record from before the commit.
+    pub(super) fn start_after(&mut self, sync: Option<&SyncRecord>) {
+        self.was_stuck = sync.is_some_and(|sync| sync.problem.is_some());
+        self.before = sync.cloned();
+    }
+
+    pub(super) fn is_open(&self) -> bool {
+        match &self.state {
+            SyncState::Behind(_) | SyncState::Failed(_) => true,
+            SyncState::Released { result, .. } => matches!(result, ChangeResult::Pending(_)),
+            SyncState::Unchanged | SyncState::Unknown => false,
+        }
+    }
+
+    pub(super) async fn read(&mut self, awaited: &AwaitedCommits, later: &LaterState<'_>) {
+        let details = later.status.as_ref().and_then(|status| status.details.release.as_ref());
+        if matches!(self.state, SyncState::Behind(_) | SyncState::Failed(_)) {
+            let sync = later.record.tools.get(&self.agent.to_string());
+            self.state = self.find_release(awaited, sync, details).await;
+            self.before = sync.cloned();
+        } else if matches!(self.state, SyncState::Unknown) {
+            self.state = self.find_release(awaited, None, details).await;
+        }
+        let (SyncState::Released { release, result }, Some(details)) = (&mut self.state, details) else { return };
+        let verdict = match release {
+            ReleaseName::Listed(commit) => details.find(commit.as_str()).and_then(|entry| details.verdict_on(entry)),
+            ReleaseName::Digest(digest) => details.verdict.clone().filter(|_| details.digest() == *digest),
+        };
+        match (verdict, &*result) {
+            (Some(verdict), _) => *result = later.result_of(&verdict, Some(LIVE.to_owned())),
+            (None, ChangeResult::Pending(_)) => *result = ChangeResult::Replaced,
+            (None, ChangeResult::Live(_)) => {
+                *result = ChangeResult::WasLive("was live; another release has followed".to_owned())
+            }
+            (None, _) => {}
+        }
+    }
+
+    async fn find_release(
+        &self,
+        awaited: &AwaitedCommits,
+        sync: Option<&SyncRecord>,
+        details: Option<&ReleaseDetails>,
+    ) -> SyncState {
+        let released = |release| SyncState::Released { release, result: ChangeResult::Pending(String::new()) };
+        let Some(sync) = sync else {
+            // A pipeline can name the commit in an annotation.
+            let named = details.and_then(|details| details.find(awaited.commit.as_str()));
+            return named.map_or(SyncState::Unknown, |entry| released(ReleaseName::Listed(entry.commit.clone())));
+        };
+        if let Some(details) = details
+            && let Some(entry) = awaited.first_deployment(details).await
+        {
+            return released(ReleaseName::Listed(entry.commit.clone()));
+        }
+        if awaited.is_in(sync.commit.as_ref()).await {
+            let is_new =
+                |digest: &&String| self.before.as_ref().is_none_or(|before| before.release.as_ref() != Some(digest));
+            let digest = sync.release.as_ref().filter(is_new);
+            return digest.map_or(SyncState::Unchanged, |digest| released(ReleaseName::Digest(digest.clone())));
+        }
+        match &sync.problem {
+            // Another team's broken Application must not hold a commit that is hardly meant for it.
+            Some(_) if self.was_stuck && self.reach == FileReach::Unlikely => SyncState::Unknown,
+            Some(problem) if problem.state == ProblemState::Failed && awaited.is_in(problem.commit.as_ref()).await => {
+                SyncState::Failed(problem.to_string())
+            }
+            Some(problem) => SyncState::Behind(format!("{} ({})", problem.reporter, problem.reason)),
+            None => SyncState::Behind(sync.tool.clone()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn prose_counts_as_documentation_only_by_its_name_or_its_directory() {
+        for (file, reach) in [
+            ("README.md", FileReach::Never),
+            ("apps/bot/CHANGELOG.md", FileReach::Never),
+            ("docs/guides/setup.md", FileReach::Never),
+            ("prompts/system.md", FileReach::Unlikely),
+            ("apps/docs/values.yaml", FileReach::Possible),
+            ("shared/values.yaml", FileReach::Possible),
+        ] {
+            assert_eq!(FileReach::of(&TreePath::new(file)), reach, "{file}");
+        }
+    }
+}

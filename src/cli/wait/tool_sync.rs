@@ -1,0 +1,85 @@
+//! For `serin wait --in-cluster`: finds the release that has a commit outside of `revertPaths`.
+
+use super::awaited::AwaitedCommits;
+use crate::api::deploy_tool::{ErrorScope, ProblemState};
+use crate::api::workload::followed_deployment;
+use crate::cluster::ClusterReader;
+use crate::ids::{BranchName, CommitSha};
+use crate::object::Object;
+use crate::reconcile::follow::synced::{SyncReader, ToolSync};
+use crate::report::wait::ChangeResult;
+use crate::rollout::status::details::StatusDetails;
+
+pub(super) enum CommitArrival {
+    /// It has come with this commit, which the status lists.
+    Listed(CommitSha),
+    /// The live release has it.
+    Live,
+    /// The tool has not deployed it, so the wait has this result for now.
+    Behind(ChangeResult),
+    /// The last change of `revertPaths` has the result, and the commit adds nothing that is known.
+    Unknown,
+}
+
+pub(super) struct ArrivalReader<'a> {
+    pub(super) cluster: &'a dyn ClusterReader,
+    pub(super) awaited: &'a AwaitedCommits,
+    /// The branch that Serin follows, if the user may read that.
+    pub(super) branch: Option<&'a BranchName>,
+}
+
+impl ArrivalReader<'_> {
+    /// `earlier` is the result of the last change of `revertPaths` before the commit.
+    pub(super) async fn read(&self, agent: &Object, earlier: &ChangeResult) -> CommitArrival {
+        let awaited = self.awaited;
+        let Some(release) = StatusDetails::read(agent).release else { return CommitArrival::Unknown };
+        if release.find(awaited.commit.as_str()).is_some() {
+            return CommitArrival::Listed(awaited.commit.clone());
+        }
+        let Some(workload) = followed_deployment(agent) else { return CommitArrival::Unknown };
+        let reader = SyncReader {
+            cluster: self.cluster,
+            repository: &*awaited.repository,
+            reference: &awaited.commit,
+            branch: self.branch,
+            namespaces: &[],
+        };
+        let sync = match reader.read(&workload).await {
+            Ok(Some(sync)) if sync.commit.is_some() => sync,
+            Ok(_) => return CommitArrival::Unknown,
+            Err(_) => {
+                return CommitArrival::Behind(ChangeResult::Pending("cannot read your tool; trying again".to_owned()));
+            }
+        };
+        match awaited.first_deployment(&release).await {
+            // That can be the revert of a release that had both commits.
+            Some(entry) if earlier.is_failure() && release.commits.contains(entry) => CommitArrival::Unknown,
+            Some(entry) => CommitArrival::Listed(entry.commit.clone()),
+            None if sync.is_complete && awaited.is_in(sync.commit.as_ref()).await => CommitArrival::Live,
+            // The commit may be the fix for a failure, but nothing says that anybody will sync it.
+            None if earlier.is_failure() && !sync.follows_branch => CommitArrival::Unknown,
+            None => CommitArrival::Behind(self.result_while_behind(&sync).await),
+        }
+    }
+
+    async fn result_while_behind(&self, sync: &ToolSync) -> ChangeResult {
+        let AwaitedCommits { repository, commit, .. } = self.awaited;
+        let waiting = format!("waiting for your tool to deploy commit {}", commit.short());
+        let Some(error) = &sync.error else { return ChangeResult::Pending(waiting) };
+        let is_of_commit = match error.scope {
+            ErrorScope::Attempt | ErrorScope::Check => self.awaited.is_in(sync.commit.as_ref()).await,
+            // An error from before the commit is about an earlier one.
+            ErrorScope::Latest { since } => {
+                let committed = repository.commit_info(commit).await.ok().flatten();
+                since.zip(committed).is_some_and(|(since, committed)| since >= committed.at)
+            }
+        };
+        let ToolSync { tool, .. } = sync;
+        if is_of_commit && error.state == ProblemState::Failed {
+            let what = format!("{tool} has failed to deploy commit {} ({})", commit.short(), error.reason);
+            ChangeResult::not_applied(&format!("{what}; `kubectl describe` shows its error"))
+        } else {
+            ChangeResult::Pending(format!("{waiting}: {tool} reports {}", error.reason))
+        }
+    }
+}

@@ -1,0 +1,139 @@
+//! The verdict on each recent commit: that of the release in which the tool has deployed it.
+
+use super::{Verdict, VerdictCause, VerdictState};
+use crate::api::deploy_tool::ProblemState;
+use crate::rollout::input::context::AgentContext;
+use crate::rollout::state::candidates::RejectedCandidate;
+use crate::rollout::state::delivery::{ChangeState, TrackedChange};
+use crate::rollout::state::followed::DeployRecord;
+use crate::rollout::state::recorded::RolloutState;
+use crate::rollout::status::details::{CommitDetails, CommitProgress, ReleaseDetails, RevertState};
+use crate::rollout::status::{delivery, release_check};
+
+const WITHDRAWN: &str = "rolled back before its verdict, by your tool or by a revert";
+
+impl ReleaseDetails {
+    /// The verdict on one of its commits. `None`: an earlier release has written the status, and
+    /// the commit has the verdict of the condition `Released`.
+    pub(crate) fn verdict_on(&self, commit: &CommitDetails) -> Option<Verdict> {
+        let refusal = self.refusal.as_ref().map(|why| Verdict::new(VerdictCause::ManifestRefused, why));
+        match &commit.progress {
+            CommitProgress::Deployed => self.verdict.clone(),
+            CommitProgress::Pending { message } => Some(Verdict::new(VerdictCause::NotDeployed, message)),
+            CommitProgress::Failed { message } => Some(Verdict::new(VerdictCause::CommitFailed, message)),
+            CommitProgress::Replaced => Some(Verdict::new(VerdictCause::Replaced, "replaced by another release")),
+            // The next step of a pipeline can depend on the manifest.
+            CommitProgress::Released if refusal.is_some() => refusal,
+            CommitProgress::Released => {
+                Some(Verdict::new(VerdictCause::Succeeded, "was live; another release has followed"))
+            }
+        }
+    }
+}
+
+/// The recent commits to `revertPaths`, newest first. `live` is the verdict on the live release.
+pub(super) fn of_revert_paths(
+    agent: &AgentContext<'_>,
+    state: &RolloutState,
+    revert: Option<&RevertState>,
+    live: &Verdict,
+) -> Vec<CommitDetails> {
+    let Some(record) = state.followed.as_deref() else { return Vec::new() };
+    let suspects = match revert {
+        Some(RevertState::Blocked { commits, .. }) if live.state == VerdictState::Failed => &commits[..],
+        Some(_) | None => &[],
+    };
+    let details = |change: TrackedChange| {
+        // No report of the tool will follow, so a wait for one would never end.
+        let progress = if change.is_undeployed() && suspects.contains(&change.commit) {
+            CommitProgress::Failed {
+                message: format!("a release that may have this commit has failed: {}", live.text()),
+            }
+        } else {
+            with_problems(agent, state, record, &change)
+        };
+        CommitDetails { progress, commit: change.commit }
+    };
+    record.change_log().into_iter().map(details).collect()
+}
+
+/// The other commits with which a recent version has come, newest first.
+pub(super) fn of_other_files(agent: &AgentContext<'_>, state: &RolloutState) -> Vec<CommitDetails> {
+    let Some(record) = state.followed.as_deref() else { return Vec::new() };
+    let details = |change: &TrackedChange| CommitDetails {
+        progress: of_release(agent, state, record, change),
+        commit: change.commit.clone(),
+    };
+    record.delivery.other_commits.iter().map(details).collect()
+}
+
+/// An error of the tool, or a failed check, overrules the release of a commit.
+fn with_problems(
+    agent: &AgentContext<'_>,
+    state: &RolloutState,
+    record: &DeployRecord,
+    change: &TrackedChange,
+) -> CommitProgress {
+    // A rejection also fails the tool's hook, and says more.
+    if rejection_of(change, state, record).is_none()
+        && let Some(problem) = record.problem_of(&change.commit)
+    {
+        let message = with_pod_problem(agent, state, delivery::describe(state, problem));
+        if problem.state == ProblemState::Failed {
+            return CommitProgress::Failed { message };
+        } else if change.state != ChangeState::Deployed {
+            return CommitProgress::Pending { message };
+        }
+    }
+    match state.release_check().filter(|check| check.evidence.suspects.contains(&change.commit)) {
+        Some(check) => CommitProgress::Failed { message: release_check::of_suspect(check) },
+        None => of_release(agent, state, record, change),
+    }
+}
+
+fn of_release(
+    agent: &AgentContext<'_>,
+    state: &RolloutState,
+    record: &DeployRecord,
+    change: &TrackedChange,
+) -> CommitProgress {
+    let rejection = rejection_of(change, state, record);
+    match change.state {
+        ChangeState::Pushed | ChangeState::Overwritten { .. } if !record.is_deployed(&change.commit) => {
+            CommitProgress::Pending { message: with_pod_problem(agent, state, record.awaited_evidence(&change.commit)) }
+        }
+        // A partial release hides the verdict on the recorded version.
+        ChangeState::Deployed if record.delivery.partial.is_some() => match rejection {
+            Some(rejection) => CommitProgress::Failed { message: rejection.summary() },
+            None if state.is_stable_deployed(&agent.key.namespace) => CommitProgress::Released,
+            None => CommitProgress::Pending { message: "no verdict yet; a later release is partly applied".to_owned() },
+        },
+        // The log has no verdict on a Deployment that Serin refuses, but the live release has.
+        ChangeState::Pushed | ChangeState::Overwritten { .. } | ChangeState::Deployed => CommitProgress::Deployed,
+        ChangeState::Released => CommitProgress::Released,
+        ChangeState::Replaced => CommitProgress::Replaced,
+        ChangeState::RolledBack { .. } => {
+            CommitProgress::Failed { message: rejection.map_or(WITHDRAWN.to_owned(), RejectedCandidate::summary) }
+        }
+    }
+}
+
+fn rejection_of<'a>(
+    change: &TrackedChange,
+    state: &'a RolloutState,
+    record: &DeployRecord,
+) -> Option<&'a RejectedCandidate> {
+    match &change.state {
+        ChangeState::RolledBack { version } => state.rejection(version),
+        ChangeState::Deployed => state.rejection(record.digest()?),
+        ChangeState::Pushed | ChangeState::Overwritten { .. } | ChangeState::Released | ChangeState::Replaced => None,
+    }
+}
+
+/// The tool may wait or fail only because of these pods.
+fn with_pod_problem(agent: &AgentContext<'_>, state: &RolloutState, message: String) -> String {
+    match release_check::pod_problem(agent, state) {
+        Some(why) => format!("{message}; {why}"),
+        None => message,
+    }
+}

@@ -1,0 +1,76 @@
+//! Presents the verdict as the condition `Released`, and as `status.details.release`.
+
+use super::{Verdict, VerdictCause, VerdictState, commits, findings};
+use crate::api::conditions::{ConditionType, Reason};
+use crate::api::names::RETRY_ANNOTATION;
+use crate::api::workload::referenced_kind;
+use crate::rollout::input::context::AgentContext;
+use crate::rollout::rules::outcome::Transition;
+use crate::rollout::status::conditions::{AgentConditions, Condition};
+use crate::rollout::status::details::{ReleaseDetails, RevertState, StatusDetails};
+
+const KIND: ConditionType = ConditionType::Released;
+
+/// The message while a change settles. The 0.5.0 CLI checks for this text.
+pub(crate) const JUST_CHANGED: &str = "the Deployment or its ConfigMaps have just changed";
+
+/// The same for any kind of workload.
+pub(crate) const WORKLOAD_JUST_CHANGED: &str = "the workload or its ConfigMaps have just changed";
+
+/// Both are `None` if no other tool deploys the agent.
+#[derive(Default)]
+pub(in crate::rollout::status) struct Released {
+    pub(in crate::rollout::status) condition: Option<Condition>,
+    pub(in crate::rollout::status) details: Option<ReleaseDetails>,
+}
+
+pub(in crate::rollout::status) fn render(
+    agent: &AgentContext<'_>,
+    next: &Transition,
+    conditions: &AgentConditions,
+    revert: Option<&RevertState>,
+) -> Released {
+    let Some(objects) = &agent.world.other_tool else { return Released::default() };
+    let Some(release) = &objects.release else {
+        let message = format!("waiting for the followed {}", referenced_kind(&agent.world.agent).kind);
+        let condition = Condition::is_unknown(KIND, Reason::NotObserved, message);
+        return Released { condition: Some(condition), details: None };
+    };
+    let findings = findings::of_release(agent, next, release, conditions);
+
+    // Health checks read the condition, so it stays `True` while stable scales.
+    let shown = Verdict::decide(findings.iter().filter(|finding| finding.cause != VerdictCause::Scaling));
+    let text = format!("{}{}", shown.text(), release.suffix());
+    let condition = match shown.cause.reason() {
+        reason @ Reason::Stable => Condition::is_true(KIND, reason, text),
+        reason @ (Reason::Reverting | Reason::Rejected) => Condition::is_false(KIND, reason, text),
+        reason => Condition::is_unknown(KIND, reason, text),
+    };
+
+    let mut verdict = Verdict::decide(&findings);
+    match verdict.state {
+        VerdictState::Live => verdict.warnings.extend(conditions.problems().map(|problem| problem.message.clone())),
+        VerdictState::Failed | VerdictState::NeedsPerson => {
+            verdict.next.extend(revert.and_then(RevertState::message).map(str::to_owned));
+        }
+        _ => {}
+    }
+    let is_settling = if agent.is_synced() {
+        agent.is_settling()
+    } else {
+        StatusDetails::read(&agent.world.agent).release.is_some_and(|earlier| earlier.is_settling)
+    };
+    let details = ReleaseDetails {
+        id: release.to_string(),
+        message: shown.text(),
+        refusal: findings.iter().find(|it| it.cause == VerdictCause::ManifestRefused).map(|it| it.message.clone()),
+        is_settling,
+        is_replaced: verdict.state == VerdictState::Replaced,
+        retry: agent.world.agent.annotation(RETRY_ANNOTATION).map(str::to_owned),
+        siblings: next.state.release_check().map(|check| check.release.templates()).unwrap_or_default(),
+        commits: commits::of_revert_paths(agent, &next.state, revert, &verdict),
+        other_commits: commits::of_other_files(agent, &next.state),
+        verdict: Some(verdict),
+    };
+    Released { condition: Some(condition), details: Some(details) }
+}

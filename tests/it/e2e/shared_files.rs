@@ -1,0 +1,89 @@
+//! Both forms of `serin wait` for commits that change no file in `revertPaths`.
+
+use kube::api::{Patch, PatchParams};
+use serde_json::{Value, json};
+
+use super::follow::add_app;
+use crate::cli::program::serin_in;
+use crate::support::control_plane::User;
+use crate::support::foreign_crds;
+use crate::support::manifests::app;
+use crate::support::site::{AGENT, Site};
+
+const SHARED: &str = "shared/values.yaml";
+
+#[tokio::test]
+#[ignore = "needs a control plane"]
+async fn a_wait_ends_only_after_argo_cd_and_serin_have_the_commit() {
+    let site = Site::alone().await;
+    let kubeconfig = format!("--kubeconfig={}", site.plane.kubeconfig(User::Admin).display());
+    let serin = |arguments: &[&str], code: i32, words: &str| {
+        let output = serin_in(site.clone.directory(), arguments);
+        let text = output.stdout + &output.stderr;
+        assert!(output.code == code && text.contains(words), "{arguments:?}: {}: {text}", output.code);
+    };
+    let in_cluster = |commit: &str, timeout: &str, code, words: &str| {
+        let place = [AGENT, "-n", &site.namespace, "--in-cluster", &kubeconfig];
+        serin(&[&["wait", "--commit", commit, "--timeout", timeout][..], &place].concat(), code, words);
+    };
+    let both = |commit: &str, timeout: &str, code, words: &str| {
+        serin(&["wait", "--commit", commit, "--timeout", timeout], code, words);
+        in_cluster(commit, timeout, code, words);
+    };
+    let steer = |command: &str| {
+        serin(&[command, AGENT, "-n", &site.namespace, "--yes", &kubeconfig], 0, "");
+        site.announce();
+    };
+    let applications = format!("/apis/argoproj.io/v1alpha1/namespaces/{}/applications", site.namespace);
+    let source = json!({"targetRevision": "main"});
+    let sync = async |tag: &str| {
+        let [(_, mut deployment), ..] = app(&site.namespace, AGENT, tag);
+        let tracking = format!("{0}_bot:apps/Deployment:{0}/{AGENT}", site.namespace);
+        deployment["metadata"]["annotations"] = json!({"argocd.argoproj.io/tracking-id": tracking});
+        let status = json!({
+            "sync": {"status": "Synced", "revision": site.tip(), "comparedTo": {"source": source}},
+            "operationState": {"phase": "Succeeded", "syncResult": {"revision": site.tip()}},
+        });
+        let patch = Patch::Merge(json!({"status": status}));
+        let request = kube::core::Request::new(&applications).patch("bot", &PatchParams::default(), &patch).unwrap();
+        site.plane.client(User::Admin).await.request::<Value>(request).await.unwrap();
+        site.edit("deployments", AGENT, &deployment).await;
+    };
+    site.plane.install_crd(&foreign_crds::application()).await;
+    let spec = json!({"source": source, "syncPolicy": {"automated": {}}});
+    let application =
+        json!({"apiVersion": "argoproj.io/v1alpha1", "kind": "Application", "metadata": {"name": "bot"}, "spec": spec});
+    site.plane.create(&applications, &application).await;
+    add_app(&site).await;
+    sync("1.0.0").await;
+    site.start_with_flags(&[&format!("--repo={}", site.repo()), "--path=serin", "--revert-path=app"]).await;
+    serin(&["wait", "--timeout=3m"], 0, "is live");
+
+    let docs = site.push_file("README.md", "text", "write a manual");
+    both(&docs, "1m", 0, "");
+
+    let bad = site.push_file(SHARED, "tag: 2.0.0\n", "a bad release");
+    both(&bad, "2s", 6, "waiting for");
+    sync("2.0.0").await;
+    site.until_step(1).await;
+    steer("abort");
+    both(&bad, "3m", 1, "serin abort");
+
+    site.clone.pull();
+    let fix = site.push_file(SHARED, "tag: 3.0.0\n", "the fix");
+    both(&fix, "2s", 6, "waiting for");
+    sync("3.0.0").await;
+    site.until_step(1).await;
+    steer("promote");
+    both(&fix, "3m", 0, "bot:3.0.0");
+    both(&bad, "3m", 1, "serin abort");
+
+    // Serin does not learn of this push until it is announced.
+    site.clone.pull();
+    let manifest = site.clone.read("serin/agent.yaml").replace("[app]", "[app, other]");
+    site.clone.push_file("serin/agent.yaml", &manifest, "a refused manifest");
+    sync("3.0.0").await;
+    in_cluster("HEAD", "3s", 6, "waiting for Serin to fetch");
+    site.announce();
+    both("HEAD", "3m", 1, "is not allowed for this source");
+}
