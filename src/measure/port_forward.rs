@@ -26,6 +26,7 @@ use crate::api::names::{PORT_ANNOTATION, WORKLOAD_LABEL};
 use crate::api::workload::agent_of_pod;
 use crate::http::{AGENT, check_redirect};
 use crate::object::{Object, ObjectKey, items};
+use crate::rollout::input::app::owns_pod;
 
 /// How long the API server and the kubelet may take to accept a connection.
 pub(super) const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -57,6 +58,8 @@ pub(crate) struct ForwardedPort {
     runtime_class: Option<String>,
     /// Where to connect if a pod with a RuntimeClass refuses the forwarded connection.
     fallback: Option<IpAddr>,
+    /// Such an app may listen only on the address of its pod, which 0.6.0 has used.
+    is_tested_in_place: bool,
 }
 
 /// What has ended a connection early. HTTP sees only that it has ended.
@@ -80,16 +83,30 @@ impl ForwardedPort {
     /// because the pod's address can belong to another host in the user's network.
     pub(crate) fn for_user(forwarder: Arc<dyn PortForwarder>, pod: &Object, port: u16) -> Self {
         let runtime_class = pod.text("/spec/runtimeClassName").map(str::to_owned);
-        Self { forwarder, pod: pod.key(), port, runtime_class, fallback: None }
+        Self { forwarder, pod: pod.key(), port, runtime_class, fallback: None, is_tested_in_place: false }
     }
 
     /// `None`: the port must not be forwarded, so only the address of the pod leads to it.
     pub(super) fn of(forwarder: Option<&Arc<dyn PortForwarder>>, pod: &Object, port: u16) -> Option<Self> {
         let forwarder = Arc::clone(forwarder?);
-        // The loopback interface of such a pod is that of its node.
-        let uses_host_network = pod.spec()["hostNetwork"] == true;
-        (is_of_own_deployment(pod) && declares(pod, port) && !uses_host_network)
+        (is_of_own_deployment(pod) && declares(pod, port) && !uses_host_network(pod))
             .then(|| Self { fallback: pod_address(pod), ..Self::for_user(forwarder, pod, port) })
+    }
+
+    /// Like [`Self::of`], for a pod of a `workload` that is tested in place.
+    pub(super) fn of_tested(
+        forwarder: Option<&Arc<dyn PortForwarder>>,
+        workload: &ObjectKey,
+        pod: &Object,
+        port: u16,
+    ) -> Option<Self> {
+        let forwarder = Arc::clone(forwarder?);
+        // The port is the target of the agent's Service.
+        (owns_pod(workload, pod) && !uses_host_network(pod)).then(|| Self {
+            fallback: pod_address(pod),
+            is_tested_in_place: true,
+            ..Self::for_user(forwarder, pod, port)
+        })
     }
 
     /// Sends a request, and follows redirects as the other clients do.
@@ -141,10 +158,14 @@ impl ForwardedPort {
     }
 
     async fn after_refusal(&self, request: &Request, fault: &LastFault) -> Result<Response, String> {
-        let Some(class) = &self.runtime_class else {
-            return Err("connection refused; for port forwarding, it must listen on localhost too".to_owned());
+        let needs_localhost = "for port forwarding, it must listen on localhost too";
+        let cause = match &self.runtime_class {
+            Some(class) => {
+                format!("port forwarding cannot reach gVisor or Kata pods, and its RuntimeClass is {class:?}")
+            }
+            None if self.is_tested_in_place => needs_localhost.to_owned(),
+            None => return Err(format!("connection refused; {needs_localhost}")),
         };
-        let cause = format!("port forwarding cannot reach gVisor or Kata pods, and its RuntimeClass is {class:?}");
         let Some(address) = self.fallback else {
             return Err(format!("connection refused; {cause}; for such a pod, use --url"));
         };
@@ -218,6 +239,11 @@ fn for_origin_server(request: Request) -> Option<hyper::Request<Body>> {
         request.headers_mut().entry(name).or_insert(HeaderValue::from_str(value).ok()?);
     }
     Some(request)
+}
+
+/// The loopback interface of such a pod is that of its node.
+fn uses_host_network(pod: &Object) -> bool {
+    pod.spec()["hostNetwork"] == true
 }
 
 /// Checks the owner of a pod, because any pod can have the labels of an agent.

@@ -286,7 +286,11 @@ async fn pods(
     let servers = ready.filter_map(|pod| {
         let address = facade_address(pod)?;
         let url = Url::parse(&format!("http://{address}{path}")).ok()?;
-        let server = AgentServer::new(url, ForwardedPort::of(source.forwarder.as_ref(), pod, address.port()));
+        let forwarded = match &request.tested_workload {
+            Some(workload) => ForwardedPort::of_tested(source.forwarder.as_ref(), workload, pod, address.port()),
+            None => ForwardedPort::of(source.forwarder.as_ref(), pod, address.port()),
+        };
+        let server = AgentServer::new(url, forwarded);
         Some(server.with_pod(pod).with_hosts(pod, &request.service_hosts))
     });
     AgentEndpoint::of_pods(servers.collect(), settings.clone().with_pricing(request.pricing(side).ok()))

@@ -136,6 +136,24 @@ async fn only_a_pod_with_a_runtime_class_is_reached_at_its_address_after_a_refus
 }
 
 #[tokio::test]
+async fn in_place_the_pods_of_the_tested_workload_are_forwarded_or_else_reached_at_their_address() {
+    let server = saying("hello").await;
+    let in_place = |owner: &str| {
+        let mut agent = forwarded(&server.url, &server.url, CASES);
+        agent.request.tested_workload = Some(ObjectKey::new(crate::object::Kind::DEPLOYMENT, "shop", "api"));
+        agent.pod_patch["metadata"]["ownerReferences"] = json!([{"kind": "ReplicaSet", "name": owner}]);
+        agent
+    };
+    assert!(in_place("database-7f").measure().await.is_err() && server.requests().is_empty());
+    assert_eq!(in_place("api-7f").measure().await.unwrap().passed, 1);
+
+    let mut without_localhost = in_place("api-7f");
+    without_localhost.forwarder = Some(Arc::new(Sandboxed));
+    without_localhost.pod_patch["status"]["podIP"] = "127.0.0.1".into();
+    assert_eq!(without_localhost.measure().await.unwrap().passed, 1);
+}
+
+#[tokio::test]
 async fn an_unreachable_pod_is_reported_with_its_runtime_class() {
     let server = TestServer::always(Reply::Close).await;
     let mut agent = forwarded(&server.url, &server.url, CASES);
