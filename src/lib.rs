@@ -82,7 +82,7 @@
 //! | proven | a version that stable has run with all its pods, or that has passed a rollout. An edit to a proven version needs no rollout |
 //! | trigger | makes a new version on a release channel the candidate |
 //! | router, split, cohort | a kind of routes, such as Istio; what its routes say, by weight and by headers; the users who get the candidate |
-//! | measurement, verdict | one value of one metric, and what follows from the measurements or their samples |
+//! | measurement, verdict | one value of one metric, and what follows from the measurements or their samples. The type `ReleaseVerdict` is that on a whole release |
 //! | case | one test conversation with its assertions |
 //! | transcript, waiver | all turns of a case with both versions; the tests that a person lets one rejected version skip |
 //! | try, finding | with `confirm`, one run of a case; what its tries show, such as broken |
@@ -152,12 +152,15 @@
 //! | What does `preset: safe` mean? | `api/preset.rs` |
 //! | What does a `workloadRef` add to an agent? | `api/workload/deployment.rs` |
 //! | What do a restart and a floating tag mean for a followed Deployment? | `follow/identity.rs`, then `restarts.rs`, `floating_tags.rs` and `pins.rs` in `rollout/rules` |
-//! | When does a worker fail a release, and when is the running app tested? | `api/siblings.rs`, then `rollout/rules/release_check` |
+//! | When does a worker fail a release, and when is the running app tested? | `api/siblings.rs`, then `rollout/rules/running` |
 //! | Which objects around a Deployment cause a warning? | `api/neighbours` |
 //! | Which commit has Flux or Argo CD deployed? | `api/deploy_tool/status.rs`, then `reconcile/follow/tool.rs` |
 //! | What is that tool doing, and why does it not deploy? | `api/deploy_tool/activity.rs`, then `follow/delivery` |
 //! | Which labels and annotations do Serin's objects take from the app? | `api/inherited.rs` |
-//! | How does the other tool learn the verdict? | `rollout/status/released.rs`, then `cli/wait/in_cluster.rs` |
+//! | Why does a release have its verdict? | `rollout/status/verdict/mod.rs` |
+//! | How does a pipeline learn the verdict on its commit? | `cli/wait`, and `reconcile/status/tools.rs` for files outside of `revertPaths` |
+//! | What differs between canaries and the mode in place? | `api/workload/mode.rs` |
+//! | How does Serin read the status of an earlier release? | `report/old` |
 //! | Which commits does Serin remember for a followed Deployment? | `rollout/state/followed.rs` |
 //! | How does stable keep its content, and how is that reverted? | `api/version/content.rs` and `reconcile/sync/copies.rs`; `decision/content.rs` |
 //! | Where does Serin continue after a crash? | `rollout/state` |
@@ -181,6 +184,8 @@
 //! * **The rules of the engine do not ask whether an agent is followed,** but how its candidate is
 //!   isolated, who owns the objects around it, and where its version comes from. An agent in place
 //!   has a state machine of its own, which shares the steps and the rejections.
+//! * **A release has one verdict.** The conditions, the commands and the page only present it, and
+//!   no decision searches the text of a message.
 //! * **Git first:** the live spec of an agent in git changes only after a commit. A rollback moves
 //!   the traffic at once and is committed afterwards. Only a followed template comes from the
 //!   cluster, and Serin never writes to the objects of its tool.

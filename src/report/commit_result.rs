@@ -11,7 +11,7 @@ use crate::api::names::{AFTER_TESTS_ANNOTATION, PROMOTE_ANNOTATION, RESUME_ANNOT
 use crate::api::version::content::{ContentItem, VersionContent};
 use crate::api::version::{FIELDS, OnEdit, VersionField};
 use crate::api::workload::{RolloutMode, checks_release};
-use crate::ids::{CommitSha, RolloutId};
+use crate::ids::RolloutId;
 use crate::object::{Object, ObjectKey};
 use crate::report::applied::SourceRecord;
 use crate::report::history::RolloutHistory;
@@ -23,7 +23,7 @@ use crate::rollout::state::candidates::rollback_summary;
 use crate::rollout::state::followed::DeployRecord;
 use crate::rollout::status::BEING_DELETED;
 use crate::rollout::status::details::RevertState;
-use crate::rollout::status::verdict::Verdict;
+use crate::rollout::status::verdict::ReleaseVerdict;
 
 /// The text of a change about which there is no more to say.
 pub(crate) const LIVE: &str = "live";
@@ -50,7 +50,7 @@ pub(crate) struct LaterState<'a> {
 
 impl LaterState<'_> {
     /// The result for a `verdict`. If that is live, the text begins with `done`.
-    pub(crate) fn result_of(&self, verdict: &Verdict, done: Option<String>) -> ChangeResult {
+    pub(crate) fn result_of(&self, verdict: &ReleaseVerdict, done: Option<String>) -> ChangeResult {
         let status = self.status.as_ref();
         let has_test = done.is_some() || self.manifest.as_ref().is_some_and(checks_release);
         let seen = WaitContext {
@@ -74,8 +74,8 @@ impl LaterState<'_> {
             .find(|history| history.outcome == Some(RolloutOutcome::Promoted))
     }
 
-    /// The verdict of a followed agent without a candidate. It is also that on the agent's manifest.
-    fn verdict_on_stable(&self) -> Option<&Verdict> {
+    /// The verdict of a followed agent without a candidate. It also covers the agent's manifest.
+    fn verdict_on_stable(&self) -> Option<&ReleaseVerdict> {
         let status = self.status.as_ref().filter(|_| self.manifest.is_some())?;
         status.verdict().filter(|_| status.rollout.is_none() && !status.has_reason(Reason::NotPromoted))
     }
@@ -360,6 +360,7 @@ fn keeps(before: &Value, after: &Value, now: &Value) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::ids::CommitSha;
     use crate::rollout::status::revert::REVERTING;
 
     #[test]

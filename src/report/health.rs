@@ -5,7 +5,7 @@ use serde::de::DeserializeOwned;
 use crate::api::conditions::{AgentHealth, ConditionType, Reason};
 use crate::report::AgentCondition;
 use crate::report::status::AgentStatus;
-use crate::rollout::status::verdict::{Verdict, VerdictCause};
+use crate::rollout::status::verdict::{ReleaseVerdict, VerdictCause};
 
 impl AgentStatus {
     /// The health of the agent, as far as its conditions show it.
@@ -28,7 +28,7 @@ impl AgentStatus {
     }
 
     /// The verdict on the live release. `None`: the agent follows no workload, or see `old`.
-    pub(crate) fn verdict(&self) -> Option<&Verdict> {
+    pub(crate) fn verdict(&self) -> Option<&ReleaseVerdict> {
         self.details.release.as_ref()?.verdict.as_ref()
     }
 
@@ -99,7 +99,7 @@ impl AgentCondition {
     fn is_unfinished(&self) -> bool {
         match (known(&self.kind), known(&self.reason)) {
             (Some(ConditionType::Reconciling), _) => true,
-            // The workload has a version that stable does not run, even if its revert is on its way.
+            // The workload has a version that stable does not run, even while its revert is due.
             (Some(ConditionType::Released), reason) => {
                 matches!(reason, Some(Reason::Rejected | Reason::Reverting | Reason::Refused))
             }

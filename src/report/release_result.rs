@@ -11,7 +11,7 @@ use crate::api::workload::{RolloutMode, checks_release, pod_source, referenced_k
 use crate::object::Object;
 use crate::rollout::input::deployed::ReleaseId;
 use crate::rollout::status::details::{CommitDetails, CommitProgress, ReleaseDetails, StatusDetails};
-use crate::rollout::status::verdict::{Verdict, VerdictCause, VerdictState};
+use crate::rollout::status::verdict::{ReleaseVerdict, VerdictCause, VerdictState};
 
 pub(crate) const UNOBSERVED: &str = "waiting for Serin to observe this release";
 
@@ -81,7 +81,7 @@ impl ReleaseWait {
         agent: &Object,
         release: Option<&ReleaseDetails>,
         now: Option<&ReleaseId>,
-    ) -> Option<Verdict> {
+    ) -> Option<ReleaseVerdict> {
         let AwaitedRelease::Commit(hash) = &self.awaited else { return None };
         let Some((release, commit)) = release.and_then(|release| Some((release, release.find(hash)?))) else {
             let message = if is_suspended(agent) {
@@ -89,7 +89,7 @@ impl ReleaseWait {
             } else {
                 format!("waiting for Serin to find {hash:.7} among the commits to `revertPaths`")
             };
-            return Some(Verdict::new(VerdictCause::NotObserved, message));
+            return Some(ReleaseVerdict::new(VerdictCause::NotObserved, message));
         };
         if commit.progress == CommitProgress::Deployed {
             return None;
@@ -99,7 +99,7 @@ impl ReleaseWait {
         let is_outdated = release.is_settling || now.is_some_and(|now| now.to_string() != release.id);
         let is_newest = release.commits.first() == Some(commit) || release.other_commits.first() == Some(commit);
         if verdict.state.is_failure() && is_outdated && is_newest {
-            return Some(Verdict::new(VerdictCause::NotObserved, UNOBSERVED));
+            return Some(ReleaseVerdict::new(VerdictCause::NotObserved, UNOBSERVED));
         }
         // Earlier releases of Serin do not say that the manifest is refused.
         let live =
@@ -107,7 +107,7 @@ impl ReleaseWait {
         live.filter(|live| live.cause == VerdictCause::ManifestRefused).or(Some(verdict))
     }
 
-    fn result_of(&mut self, verdict: &Verdict, agent: &Object) -> ChangeResult {
+    fn result_of(&mut self, verdict: &ReleaseVerdict, agent: &Object) -> ChangeResult {
         let conditions = AgentCondition::all_of(agent);
         let rollout = conditions.iter().find(|condition| {
             known(&condition.kind) == Some(ConditionType::RolloutActive) && condition.status == "True"
@@ -129,11 +129,11 @@ impl ReleaseWait {
     }
 }
 
-/// The verdict on the release that the workload has `now`, although the status may be about another.
-fn live_verdict(agent: &Object, release: Option<&ReleaseDetails>, now: &ReleaseId) -> Verdict {
+/// The verdict on the release that the workload has `now`. The status may be about another.
+fn live_verdict(agent: &Object, release: Option<&ReleaseDetails>, now: &ReleaseId) -> ReleaseVerdict {
     match release.and_then(|release| Some((&release.id, release.verdict.as_ref()?))) {
         Some((id, verdict)) if *id == now.to_string() => verdict.clone(),
-        Some(_) => Verdict::new(VerdictCause::NotObserved, UNOBSERVED),
+        Some(_) => ReleaseVerdict::new(VerdictCause::NotObserved, UNOBSERVED),
         None => verdict_of_conditions(agent, now),
     }
 }

@@ -5,7 +5,7 @@ use super::status::AgentStatus;
 use crate::api::workload::RolloutMode;
 use crate::ids::AgentKey;
 use crate::object::ObjectKey;
-use crate::rollout::status::verdict::{Verdict, VerdictCause, VerdictState};
+use crate::rollout::status::verdict::{ReleaseVerdict, VerdictCause, VerdictState};
 
 /// Where a change stands.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,7 +50,7 @@ impl ChangeResult {
     }
 
     /// The result for a `verdict`.
-    pub(crate) fn of(verdict: &Verdict, seen: &WaitContext<'_>) -> Self {
+    pub(crate) fn of(verdict: &ReleaseVerdict, seen: &WaitContext<'_>) -> Self {
         match verdict.state {
             VerdictState::Pending => {
                 let is_of_rollout = matches!(verdict.cause, VerdictCause::OnTrial | VerdictCause::Promoting);

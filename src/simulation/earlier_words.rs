@@ -20,6 +20,12 @@ static BEHIND: LazyLock<Regex> = LazyLock::new(|| pattern("; stable is (at least
 /// How 0.6.0 words a choice among commits.
 static UNTESTED: LazyLock<Regex> = LazyLock::new(|| pattern("no test tells the commits (.*?) apart"));
 
+/// Other words of 0.6.0, each with the current ones.
+const REWORDED: [(&str, &str); 2] = [
+    ("to deploy the revert that git has", "to deploy the revert commit"),
+    ("for an app that it tests in place", "for a version that it has rejected in place"),
+];
+
 fn pattern(text: &str) -> Regex {
     Regex::new(text).expect("a valid pattern")
 }
@@ -36,7 +42,9 @@ impl ComparedTimelines {
             |found: &Captures<'_>| format!("{}{}", &found[1], beyond_limit(found[2].parse().unwrap_or_default()));
         let mut recorded = LIMIT.replace_all(recorded, reword).into_owned();
         recorded = UNTESTED.replace_all(&recorded, "any of the commits $1 may be the cause").into_owned();
-        recorded = recorded.replace("to deploy the revert that git has", "to deploy the revert commit");
+        for (old, new) in REWORDED {
+            recorded = recorded.replace(old, new);
+        }
         if current.contains(REPLACED) {
             recorded = without_repeated_status(&SUPERSEDED.replace_all(&recorded, REPLACED));
         }

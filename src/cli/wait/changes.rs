@@ -121,7 +121,7 @@ impl ManifestReader {
         Ok(found)
     }
 
-    /// The last commit that has changed the `revertPaths` of an agent, if they differ from the `parent`.
+    /// The last commit that has changed the `revertPaths`, if they differ from the `parent`.
     pub(super) async fn last_change(
         &mut self,
         paths: &[TreePath],

@@ -1,8 +1,8 @@
 //! `serin wait`: follows one commit to its result.
 //!
 //! It reads only git. The history of a status branch has all that Serin has seen, so there is an
-//! answer long after the rollout. `in_cluster` reads the cluster instead. For a followed agent, both
-//! only find the right verdict; `rollout/status/verdict` decides it.
+//! answer long after the rollout. `in_cluster` reads the cluster instead. For a followed agent,
+//! both only find the right verdict; `rollout/status/verdict` decides it.
 //!
 //! | File | Contents |
 //! |---|---|

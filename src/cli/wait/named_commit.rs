@@ -18,6 +18,9 @@ use crate::object::{Object, ObjectKey};
 use crate::reconcile::follow::live::applier_of;
 use crate::report::release_result::recent_commits;
 
+/// Each commit that is skipped as documentation costs a git command.
+const MAX_SKIPPED: usize = 20;
+
 pub(super) struct NamedCommit {
     /// It can be abbreviated if no clone has the commit.
     pub(super) hash: String,
@@ -93,10 +96,21 @@ impl NamedCommit {
         let change = CommitSha::new(change);
         let commit = CommitSha::new(&self.hash);
         let manifests = self.manifest_files();
-        let files = clone.changed_files(&change, &commit)?;
-        let reach = files.iter().filter(|file| !manifests.contains(file)).map(FileReach::of).max();
-        let Some(reach) = reach.filter(|reach| *reach > FileReach::Never) else { return Ok(None) };
-        Ok(Some((super::awaited_commits(clone, Some(change), &commit)?, reach)))
+        let reach_since = |since: &CommitSha, commit: &CommitSha| {
+            let files = clone.changed_files(since, commit)?;
+            let reach = files.iter().filter(|file| !manifests.contains(file)).map(FileReach::of).max();
+            Ok::<_, Failure>(reach.filter(|reach| *reach > FileReach::Never))
+        };
+        let Some(reach) = reach_since(&change, &commit)? else { return Ok(None) };
+        // The tool need not have the last commits if they change only documentation.
+        let mut last = commit.clone();
+        for earlier in clone.commits(Some(&change), &commit, "")?.into_iter().take(MAX_SKIPPED) {
+            if reach_since(&earlier, &commit)?.is_some() {
+                break;
+            }
+            last = earlier;
+        }
+        Ok(Some((super::awaited_commits(clone, Some(change), &last)?, reach)))
     }
 
     /// The files with Serin's manifests. The cluster does not say where its agents come from.

@@ -39,14 +39,14 @@ impl FileReach {
 pub(super) struct AwaitedSync {
     pub(super) agent: AgentKey,
     pub(super) reach: FileReach,
-    pub(super) state: SyncState,
+    pub(super) state: SyncProgress,
     /// The last record of the tool without the commit.
     pub(super) before: Option<SyncRecord>,
     /// Whether the tool had a problem before the commit was pushed.
     was_stuck: bool,
 }
 
-pub(super) enum SyncState {
+pub(super) enum SyncProgress {
     /// The tool has not deployed the commit yet. The text names it, and its problem.
     Behind(String),
     /// It has given up. Another attempt can end that.
@@ -66,7 +66,7 @@ pub(super) enum ReleaseName {
 
 impl AwaitedSync {
     pub(super) fn new(agent: AgentKey, reach: FileReach) -> Self {
-        Self { agent, reach, state: SyncState::Behind(String::new()), before: None, was_stuck: false }
+        Self { agent, reach, state: SyncProgress::Behind(String::new()), before: None, was_stuck: false }
     }
 
     /// Takes note of the last record from before the commit.
@@ -77,22 +77,22 @@ impl AwaitedSync {
 
     pub(super) fn is_open(&self) -> bool {
         match &self.state {
-            SyncState::Behind(_) | SyncState::Failed(_) => true,
-            SyncState::Released { result, .. } => matches!(result, ChangeResult::Pending(_)),
-            SyncState::Unchanged | SyncState::Unknown => false,
+            SyncProgress::Behind(_) | SyncProgress::Failed(_) => true,
+            SyncProgress::Released { result, .. } => matches!(result, ChangeResult::Pending(_)),
+            SyncProgress::Unchanged | SyncProgress::Unknown => false,
         }
     }
 
     pub(super) async fn read(&mut self, awaited: &AwaitedCommits, later: &LaterState<'_>) {
         let details = later.status.as_ref().and_then(|status| status.details.release.as_ref());
-        if matches!(self.state, SyncState::Behind(_) | SyncState::Failed(_)) {
+        if matches!(self.state, SyncProgress::Behind(_) | SyncProgress::Failed(_)) {
             let sync = later.record.tools.get(&self.agent.to_string());
             self.state = self.find_release(awaited, sync, details).await;
             self.before = sync.cloned();
-        } else if matches!(self.state, SyncState::Unknown) {
+        } else if matches!(self.state, SyncProgress::Unknown) {
             self.state = self.find_release(awaited, None, details).await;
         }
-        let (SyncState::Released { release, result }, Some(details)) = (&mut self.state, details) else { return };
+        let (SyncProgress::Released { release, result }, Some(details)) = (&mut self.state, details) else { return };
         let verdict = match release {
             ReleaseName::Listed(commit) => details.find(commit.as_str()).and_then(|entry| details.verdict_on(entry)),
             ReleaseName::Digest(digest) => details.verdict.clone().filter(|_| details.digest() == *digest),
@@ -112,12 +112,12 @@ impl AwaitedSync {
         awaited: &AwaitedCommits,
         sync: Option<&SyncRecord>,
         details: Option<&ReleaseDetails>,
-    ) -> SyncState {
-        let released = |release| SyncState::Released { release, result: ChangeResult::Pending(String::new()) };
+    ) -> SyncProgress {
+        let released = |release| SyncProgress::Released { release, result: ChangeResult::Pending(String::new()) };
         let Some(sync) = sync else {
             // A pipeline can name the commit in an annotation.
             let named = details.and_then(|details| details.find(awaited.commit.as_str()));
-            return named.map_or(SyncState::Unknown, |entry| released(ReleaseName::Listed(entry.commit.clone())));
+            return named.map_or(SyncProgress::Unknown, |entry| released(ReleaseName::Listed(entry.commit.clone())));
         };
         if let Some(details) = details
             && let Some(entry) = awaited.first_deployment(details).await
@@ -128,16 +128,16 @@ impl AwaitedSync {
             let is_new =
                 |digest: &&String| self.before.as_ref().is_none_or(|before| before.release.as_ref() != Some(digest));
             let digest = sync.release.as_ref().filter(is_new);
-            return digest.map_or(SyncState::Unchanged, |digest| released(ReleaseName::Digest(digest.clone())));
+            return digest.map_or(SyncProgress::Unchanged, |digest| released(ReleaseName::Digest(digest.clone())));
         }
         match &sync.problem {
             // Another team's broken Application must not hold a commit that is hardly meant for it.
-            Some(_) if self.was_stuck && self.reach == FileReach::Unlikely => SyncState::Unknown,
+            Some(_) if self.was_stuck && self.reach == FileReach::Unlikely => SyncProgress::Unknown,
             Some(problem) if problem.state == ProblemState::Failed && awaited.is_in(problem.commit.as_ref()).await => {
-                SyncState::Failed(problem.to_string())
+                SyncProgress::Failed(problem.to_string())
             }
-            Some(problem) => SyncState::Behind(format!("{} ({})", problem.reporter, problem.reason)),
-            None => SyncState::Behind(sync.tool.clone()),
+            Some(problem) => SyncProgress::Behind(format!("{} ({})", problem.reporter, problem.reason)),
+            None => SyncProgress::Behind(sync.tool.clone()),
         }
     }
 }
@@ -151,7 +151,7 @@ mod tests {
         for (file, reach) in [
             ("README.md", FileReach::Never),
             ("apps/bot/CHANGELOG.md", FileReach::Never),
-            ("docs/guides/setup.md", FileReach::Never),
+            ("site/doc/setup.rst", FileReach::Never),
             ("prompts/system.md", FileReach::Unlikely),
             ("apps/docs/values.yaml", FileReach::Possible),
             ("shared/values.yaml", FileReach::Possible),

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::awaited::{AwaitedCommits, GitLog};
 use super::changes::ManifestReader;
-use super::other_files::{AwaitedSync, FileReach, SyncState};
+use super::other_files::{AwaitedSync, FileReach, SyncProgress};
 use super::revert_paths::AwaitedChange;
 use crate::cli::common::connect::repository_failure;
 use crate::cli::exit::Failure;
@@ -189,13 +189,13 @@ impl AwaitedSource {
 
     /// Whether a tool has deployed the commit without a change of its agent.
     pub(crate) fn has_unchanged(&self) -> bool {
-        self.syncs.iter().any(|sync| matches!(sync.state, SyncState::Unchanged))
+        self.syncs.iter().any(|sync| matches!(sync.state, SyncProgress::Unchanged))
     }
 
     /// The agents of which it is unknown whether the commit changes them.
     pub(crate) fn unknown_agents(&self) -> impl Iterator<Item = &AgentKey> {
         let is_unknown = |sync: &&AwaitedSync| {
-            matches!(sync.state, SyncState::Unknown) && (sync.reach == FileReach::Possible || sync.before.is_some())
+            matches!(sync.state, SyncProgress::Unknown) && (sync.reach == FileReach::Possible || sync.before.is_some())
         };
         self.syncs.iter().filter(is_unknown).map(|sync| &sync.agent)
     }
@@ -204,10 +204,10 @@ impl AwaitedSource {
         let mut behind = BTreeSet::new();
         for sync in &self.syncs {
             match &sync.state {
-                SyncState::Behind(tool) => drop(behind.insert(if tool.is_empty() { "your tool" } else { tool })),
-                SyncState::Failed(why) => set_result(results, &sync.agent, ChangeResult::not_applied(why)),
-                SyncState::Released { result, .. } => set_result(results, &sync.agent, result.clone()),
-                SyncState::Unchanged | SyncState::Unknown => {}
+                SyncProgress::Behind(tool) => drop(behind.insert(if tool.is_empty() { "your tool" } else { tool })),
+                SyncProgress::Failed(why) => set_result(results, &sync.agent, ChangeResult::not_applied(why)),
+                SyncProgress::Released { result, .. } => set_result(results, &sync.agent, result.clone()),
+                SyncProgress::Unchanged | SyncProgress::Unknown => {}
             }
         }
         if !behind.is_empty() {
@@ -243,7 +243,7 @@ impl AwaitedSource {
         let record = self.record_at(tip).await?;
         for sync in &mut self.syncs {
             if record.as_ref().is_none_or(|record| !record.tools.contains_key(&sync.agent.to_string())) {
-                sync.state = SyncState::Unknown;
+                sync.state = SyncProgress::Unknown;
             }
         }
         Ok(())
@@ -311,7 +311,7 @@ impl AwaitedSource {
         }
         for index in 0..self.syncs.len() {
             let sync = &self.syncs[index];
-            if sync.is_open() || is_last && !matches!(sync.state, SyncState::Unchanged) {
+            if sync.is_open() || is_last && !matches!(sync.state, SyncProgress::Unchanged) {
                 let status = read_file(self.manifests.repository(), at, &status_path(&sync.agent)).await?;
                 let later =
                     LaterState { record: &record, manifest: None, is_hidden: false, status, rollouts: Vec::new() };
@@ -326,7 +326,7 @@ impl AwaitedSource {
         let result = match &record.refused {
             Some(refused) if self.awaited.is_in(Some(&refused.commit)).await => {
                 // Serin polls no tool for a commit that it has not loaded.
-                self.syncs.iter_mut().filter(|sync| sync.is_open()).for_each(|sync| sync.state = SyncState::Unknown);
+                self.syncs.iter_mut().filter(|sync| sync.is_open()).for_each(|sync| sync.state = SyncProgress::Unknown);
                 ChangeResult::Failed(refused.message.clone())
             }
             Some(_) | None => unseen(),

@@ -13,10 +13,10 @@ pub(super) struct AwaitedChange {
     /// Whether a status has listed it. Later ones drop it after many more commits.
     is_listed: bool,
     /// The promotion that has made it live. `None`: it is not live yet.
-    promotion: Option<Promotion>,
+    promotion: Option<LivePromotion>,
 }
 
-enum Promotion {
+enum LivePromotion {
     Of(String),
     NotNeeded,
 }
@@ -35,7 +35,7 @@ impl AwaitedChange {
     ) -> Option<ChangeResult> {
         if !self.is_listed {
             let Some(entry) = awaited.first_with(&release.commits, &self.commit).await else {
-                return Some(unlisted(release));
+                return Some(unlisted(release, later));
             };
             self.commit = entry.commit.clone();
             self.is_listed = true;
@@ -59,21 +59,24 @@ impl AwaitedChange {
             }
         }
         if self.promotion.is_none() && matches!(verdict.state, VerdictState::Live | VerdictState::WasLive) {
-            let promoted = later.first_promotion().map(|history| Promotion::Of(history.name().to_owned()));
-            self.promotion = Some(promoted.unwrap_or(Promotion::NotNeeded));
+            let promoted = later.first_promotion().map(|history| LivePromotion::Of(history.name().to_owned()));
+            self.promotion = Some(promoted.unwrap_or(LivePromotion::NotNeeded));
         }
         let done = match &self.promotion {
-            Some(Promotion::Of(candidate)) => Some(format!("promoted {candidate}")),
-            Some(Promotion::NotNeeded) | None => None,
+            Some(LivePromotion::Of(candidate)) => Some(format!("promoted {candidate}")),
+            Some(LivePromotion::NotNeeded) | None => None,
         };
         Some(later.result_of(&verdict, done))
     }
 }
 
 /// Serin reads no commits for an agent that is suspended, or whose manifest it has refused.
-fn unlisted(release: &ReleaseDetails) -> ChangeResult {
+fn unlisted(release: &ReleaseDetails, later: &LaterState<'_>) -> ChangeResult {
     match &release.refusal {
         Some(why) => ChangeResult::NotApplied(why.clone()),
-        None => ChangeResult::Pending("waiting for Serin to find the commit; it skips a suspended agent".to_owned()),
+        None if later.status.as_ref().is_some_and(|status| status.suspension().is_some()) => {
+            ChangeResult::Pending("the agent is suspended".to_owned())
+        }
+        None => ChangeResult::Pending("waiting for Serin to find the commit among those to `revertPaths`".to_owned()),
     }
 }

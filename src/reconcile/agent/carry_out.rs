@@ -123,7 +123,7 @@ impl Controller {
         let due = [retry_at, deferred_until, evaluation.wake_at, self.next_pod_poll(world, now)].into_iter().flatten();
         next.later.extend(due.map(|at| (again.clone(), at)));
         if let Some(live) = self.cluster.get(&ObjectKey::agent(agent)).await? {
-            let live = self.with_planned_conditions(live, &evaluation);
+            let live = self.with_planned_status(live, &evaluation);
             // An agent with an unreadable manifest stays on the status branch, with the reason.
             let source = source.or_else(|| self.sources.owner_of(&live));
             next.later.extend(self.update_status(agent, source.map(AsRef::as_ref), commit, &live, &evaluation));
@@ -152,20 +152,27 @@ impl Controller {
             .for_each(|why| self.note_failure(&Task::Agent(agent.clone()), why));
     }
 
-    /// The agent with the conditions of this evaluation. The live object may not have them yet,
-    /// because their write can be delayed and the watch shows it later.
-    fn with_planned_conditions(&self, live: Arc<Object>, evaluation: &Evaluation) -> Arc<Object> {
-        let planned = evaluation.plan.writes().iter().find(|action| action.stage == Stage::Status);
+    /// The agent with the conditions and the verdict of this evaluation. The live object may not
+    /// have them yet, because their write can be delayed and the watch shows it later.
+    fn with_planned_status(&self, live: Arc<Object>, evaluation: &Evaluation) -> Arc<Object> {
+        let write = evaluation.plan.writes().iter().find(|action| action.stage == Stage::Status);
+        let planned = match write.map(|action| &action.write) {
+            Some(Write::Apply(planned)) => Some(&planned.object),
+            Some(Write::Patch(_) | Write::Delete(..)) | None => None,
+        };
         let conditions = |status: &Object| status.at("/status/conditions").cloned();
         let is_refused = self.agents.refused_writes.contains(&live.agent_key(), &(live.key(), WriteKind::Apply));
-        let conditions = match planned.map(|action| &action.write) {
-            _ if is_refused => self.failing_status(&live).as_ref().and_then(conditions),
-            Some(Write::Apply(planned)) => conditions(&planned.object),
-            Some(Write::Patch(_) | Write::Delete(..)) | None => None,
+        let conditions = if is_refused {
+            self.failing_status(&live).as_ref().and_then(conditions)
+        } else {
+            planned.and_then(conditions)
         };
         let Some(conditions) = conditions else { return live };
         let mut live = Arc::unwrap_or_clone(live);
         live.set(&["status", "conditions"], conditions);
+        if let Some(planned) = planned {
+            live.set(&["status", "details"], planned.at("/status/details").cloned());
+        }
         Arc::new(live)
     }
 

@@ -12,7 +12,7 @@ use crate::git::Repository;
 use crate::ids::{BranchName, CommitSha};
 use crate::object::ObjectKey;
 
-/// The state of an Application, a Kustomization or a HelmRelease, and of the parent that applies it.
+/// The state of an Application, a Kustomization or a HelmRelease, and of its parent.
 pub(crate) struct ToolSync {
     /// The one that is behind.
     pub(crate) tool: String,

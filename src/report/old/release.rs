@@ -10,22 +10,23 @@ use crate::report::status::AgentStatus;
 use crate::rollout::PhaseName;
 use crate::rollout::input::deployed::ReleaseId;
 use crate::rollout::status::details::StatusDetails;
-use crate::rollout::status::verdict::{Verdict, VerdictCause};
+use crate::rollout::status::verdict::{ReleaseVerdict, VerdictCause};
 
 /// The verdict on the release that the workload of an `agent` has `now`. Conditions do not show
 /// each cause, so it has one with the right state.
-pub(in crate::report) fn verdict_of_conditions(agent: &Object, now: &ReleaseId) -> Verdict {
+pub(in crate::report) fn verdict_of_conditions(agent: &Object, now: &ReleaseId) -> ReleaseVerdict {
     let details = StatusDetails::read(agent);
     let conditions = AgentCondition::all_of(agent);
     let find = |kind: ConditionType| conditions.iter().find(|condition| known(&condition.kind) == Some(kind));
-    let unobserved = |message| Verdict::new(VerdictCause::NotObserved, message);
+    let unobserved = |message| ReleaseVerdict::new(VerdictCause::NotObserved, message);
     let refusal = conditions.iter().find(|condition| {
         matches!(
             known(&condition.reason),
             Some(Reason::ManifestInvalid | Reason::ManifestRefused | Reason::InvalidSpec)
         )
     });
-    let refusal = refusal.map(|it| Verdict::new(VerdictCause::ManifestRefused, format!("not applied: {}", it.message)));
+    let refusal =
+        refusal.map(|it| ReleaseVerdict::new(VerdictCause::ManifestRefused, format!("not applied: {}", it.message)));
     let Some(released) = find(ConditionType::Released) else {
         return refusal.unwrap_or_else(|| match conditions[..] {
             [] => unobserved("waiting for Serin to observe the agent"),
@@ -41,33 +42,33 @@ pub(in crate::report) fn verdict_of_conditions(agent: &Object, now: &ReleaseId) 
     }
     match reason {
         Some(Reason::Stable) => of_stable(message, &conditions),
-        Some(Reason::Reverting) => Verdict::new(VerdictCause::Reverting, message),
-        Some(Reason::DeployFailed) => Verdict::new(VerdictCause::DeployFailed, message),
+        Some(Reason::Reverting) => ReleaseVerdict::new(VerdictCause::Reverting, message),
+        Some(Reason::DeployFailed) => ReleaseVerdict::new(VerdictCause::DeployFailed, message),
         Some(Reason::Refused) if details.release.as_ref().is_some_and(|release| release.is_replaced) => {
-            Verdict::new(VerdictCause::Corrected, message)
+            ReleaseVerdict::new(VerdictCause::Corrected, message)
         }
         Some(Reason::Rejected | Reason::Refused) => {
             let rollout = find(ConditionType::RolloutActive).map_or("", |rollout| &rollout.message);
             let next = Vec::from_iter(revert_state(&details, rollout).message().map(str::to_owned));
-            Verdict { next, ..Verdict::new(VerdictCause::Rejected, message) }
+            ReleaseVerdict { next, ..ReleaseVerdict::new(VerdictCause::Rejected, message) }
         }
-        _ => Verdict::new(VerdictCause::OnTrial, message),
+        _ => ReleaseVerdict::new(VerdictCause::OnTrial, message),
     }
 }
 
-fn of_stable(message: &str, conditions: &[AgentCondition]) -> Verdict {
+fn of_stable(message: &str, conditions: &[AgentCondition]) -> ReleaseVerdict {
     if let Some(reconciling) = conditions.iter().find(|it| known(&it.kind) == Some(ConditionType::Reconciling)) {
-        return Verdict::new(VerdictCause::Scaling, &reconciling.message);
+        return ReleaseVerdict::new(VerdictCause::Scaling, &reconciling.message);
     }
-    let mut live = Verdict::new(VerdictCause::Stable, message);
+    let mut live = ReleaseVerdict::new(VerdictCause::Stable, message);
     for problem in conditions.iter().filter(|condition| condition.is_problem()) {
         match (known(&problem.kind), known(&problem.reason)) {
             (_, Some(Reason::StableCutOff | Reason::ReferenceLost | Reason::ProgressDeadlineExceeded)) => {
-                return Verdict::new(VerdictCause::Outage, &problem.message);
+                return ReleaseVerdict::new(VerdictCause::Outage, &problem.message);
             }
             // The release may be about to end these.
             (Some(ConditionType::Ready), _) | (_, Some(Reason::StableNotAnswering)) => {
-                return Verdict::new(VerdictCause::Scaling, &problem.message);
+                return ReleaseVerdict::new(VerdictCause::Scaling, &problem.message);
             }
             _ => live.warnings.push(problem.message.clone()),
         }

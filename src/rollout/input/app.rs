@@ -55,7 +55,10 @@ pub(crate) enum UpdateProgress {
     /// Its settings keep it from replacing its pods.
     Held(String),
     /// An unready pod of an earlier revision blocks the update.
-    Stuck(String),
+    Stuck {
+        why: String,
+        since: Timestamp,
+    },
     /// A new pod cannot start, or keeps crashing.
     Failing {
         why: String,
@@ -170,10 +173,14 @@ impl AppWorkload {
         if strategy["rollingUpdate"]["partition"].as_u64() > Some(0) {
             return Some(UpdateProgress::Held("has a partition, and outdated pods; set the partition to 0".to_owned()));
         }
-        let unready = old.iter().find(|pod| pod.state != PodState::Ready)?;
+        // With this policy, Kubernetes replaces an unready pod too.
+        if self.object.spec()["podManagementPolicy"] == "Parallel" {
+            return None;
+        }
+        let unready = old.iter().filter(|pod| pod.state != PodState::Ready).min_by_key(|pod| pod.since)?;
         let why =
             format!("does not replace its unready pod {}; run `{}`", unready.object.name(), delete_command(unready));
-        Some(UpdateProgress::Stuck(why))
+        Some(UpdateProgress::Stuck { why, since: unready.since })
     }
 
     fn failure_of(&self, pod: &Pod<'_>) -> String {
@@ -224,7 +231,14 @@ mod tests {
     fn progress_with(spec: &Value) -> UpdateProgress {
         let object = |value| Arc::new(Object::from_value(value).unwrap());
         let metadata = json!({"name": "bot-0", "namespace": "shop", "labels": {REVISION_HASH_LABEL: "bad"}});
-        let pod = object(json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata}));
+        let condition = |kind, status, at| json!({"type": kind, "status": status, "lastTransitionTime": at});
+        let conditions = [
+            condition("Initialized", "True", "1970-01-01T00:00:00Z"),
+            condition("Ready", "False", "1970-01-01T00:09:00Z"),
+        ];
+        let pod = object(
+            json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "status": {"conditions": conditions}}),
+        );
         let set = object(json!({
             "apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "bot", "namespace": "shop"},
             "spec": spec, "status": {"observedGeneration": 1, "currentRevision": "good", "updateRevision": "good"},
@@ -235,9 +249,14 @@ mod tests {
     #[test]
     fn an_update_that_cannot_end_names_its_cause() {
         for (spec, words) in [
-            (json!({}), "Stuck(\"does not replace its unready pod bot-0; run `kubectl -n shop delete pod bot-0`"),
+            (
+                json!({}),
+                "Stuck { why: \"does not replace its unready pod bot-0; run `kubectl -n shop delete pod bot-0`\", \
+                 since: 1970-01-01T00:09:00Z",
+            ),
             (json!({"updateStrategy": {"type": "OnDelete"}}), "Held(\"has the update strategy OnDelete"),
             (json!({"updateStrategy": {"rollingUpdate": {"partition": 1}}}), "Held(\"has a partition"),
+            (json!({"podManagementPolicy": "Parallel"}), "Updating"),
             (json!({"paused": true}), "Held(\"is paused"),
             (json!({"replicas": 0}), "NoReplicas"),
         ] {

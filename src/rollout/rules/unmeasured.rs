@@ -22,8 +22,8 @@ use crate::rollout::state::recorded::RolloutState;
 /// With 3, a candidate that never has data gets its share for a quarter of the time.
 const SUSPENDED_DEADLINES: i32 = 3;
 
-/// What to record about the traffic in the next `state`, and when that changes by itself. `error` is
-/// why the last attempts had no value, if this evaluation has read them.
+/// What to record about the traffic in the next `state`, and when that changes by itself. `error`
+/// is why the last attempts had no value, if this evaluation has read them.
 pub(super) fn next(
     agent: &AgentContext<'_>,
     state: &RolloutState,

@@ -32,7 +32,7 @@ pub(crate) struct CheckRecord {
     pub(crate) attempts: u32,
     /// The end of the last attempt, or the start of the check.
     pub(crate) at: Timestamp,
-    pub(crate) result: CheckResult,
+    pub(crate) result: CheckOutcome,
     /// Set if the `result` is that the app gives no answers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) error: Option<MeasurementError>,
@@ -41,7 +41,7 @@ pub(crate) struct CheckRecord {
 /// From good to bad.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(tag = "state", content = "why", rename_all = "camelCase")]
-pub(crate) enum CheckResult {
+pub(crate) enum CheckOutcome {
     /// The version has passed, or the agent has no test conversations. This is final.
     Passed,
     /// The version misses cases that would hold no rollout. This is final.
@@ -58,7 +58,7 @@ impl CheckRecord {
             inputs: String::new(),
             attempts: 0,
             at,
-            result: CheckResult::Pending,
+            result: CheckOutcome::Pending,
             error: None,
         }
     }
@@ -68,11 +68,11 @@ impl CheckRecord {
     }
 
     pub(crate) fn has_failed(&self) -> bool {
-        matches!(self.result, CheckResult::Failed(_))
+        matches!(self.result, CheckOutcome::Failed(_))
     }
 }
 
-impl CheckResult {
+impl CheckOutcome {
     pub(crate) fn is_final(&self) -> bool {
         matches!(self, Self::Passed | Self::Tolerated(_))
     }

@@ -4,7 +4,7 @@ use jiff::SignedDuration;
 
 use super::problem::StatusProblem;
 use super::release_check;
-use super::verdict::{Finding, VerdictCause};
+use super::verdict::{ReleaseFinding, VerdictCause};
 use crate::api::conditions::Reason;
 use crate::api::deploy_tool::ProblemState;
 use crate::api::duration::after;
@@ -44,17 +44,19 @@ pub(super) fn describe(state: &RolloutState, problem: &ToolProblem) -> String {
 }
 
 /// What is known about a partial release.
-pub(super) fn partial(agent: &AgentContext<'_>, state: &RolloutState) -> Option<Finding> {
+pub(super) fn partial(agent: &AgentContext<'_>, state: &RolloutState) -> Option<ReleaseFinding> {
     let delivery = state.delivery().filter(|delivery| delivery.partial.is_some())?;
     let tool = agent.world.other_tool.as_ref()?.tool_name();
     Some(match &delivery.problem {
-        Some(problem) if problem.state == ProblemState::Failed => {
-            Finding::new(VerdictCause::DeployFailed, format!("{problem}; Serin does not test the part that is applied"))
-        }
-        Some(problem) => Finding::new(VerdictCause::PartlyApplied, problem.to_string()),
-        None => {
-            Finding::new(VerdictCause::PartlyApplied, format!("waiting for {tool} to apply the rest of the release"))
-        }
+        Some(problem) if problem.state == ProblemState::Failed => ReleaseFinding::new(
+            VerdictCause::DeployFailed,
+            format!("{problem}; Serin does not test the part that is applied"),
+        ),
+        Some(problem) => ReleaseFinding::new(VerdictCause::PartlyApplied, problem.to_string()),
+        None => ReleaseFinding::new(
+            VerdictCause::PartlyApplied,
+            format!("waiting for {tool} to apply the rest of the release"),
+        ),
     })
 }
 

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use jiff::SignedDuration;
 use serde::{Deserialize, Serialize};
 
-use super::verdict::Verdict;
+use super::verdict::ReleaseVerdict;
 use crate::ids::CommitSha;
 use crate::object::{Object, short_hash};
 use crate::rollout::state::format::or_default;
@@ -48,7 +48,7 @@ pub(crate) struct ReleaseDetails {
     pub(crate) message: String,
     /// `None`: a release before 0.7.0 has written the status, or a later one an unknown cause.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "or_default")]
-    pub(crate) verdict: Option<Verdict>,
+    pub(crate) verdict: Option<ReleaseVerdict>,
     /// Why Serin does not apply the manifest. The verdict can have a more urgent cause.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) refusal: Option<String>,

@@ -6,7 +6,7 @@ use super::release_check;
 use crate::api::conditions::Reason;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::state::candidates::{CandidateVersion, RejectedCandidate};
-use crate::rollout::state::check::CheckResult;
+use crate::rollout::state::check::CheckOutcome;
 use crate::rollout::state::recorded::RolloutState;
 
 pub(super) fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<StatusProblem> {
@@ -20,7 +20,7 @@ pub(super) fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<
         );
         return Some(StatusProblem::new(Reason::RejectedVersion, message).then("deploy a good one"));
     }
-    let CheckResult::Failed(why) = result(state)? else { return None };
+    let CheckOutcome::Failed(why) = result(state)? else { return None };
     let message = format!("the first version fails its tests ({why}), and serves because there is no other");
     let action =
         format!("correct the tests, or deploy a good version and run `serin promote {} --after-tests`", agent.key);
@@ -28,13 +28,13 @@ pub(super) fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<
 }
 
 pub(super) fn warning(state: &RolloutState) -> Option<String> {
-    if let Some(CheckResult::NotRun(why)) = result(state) {
+    if let Some(CheckOutcome::NotRun(why)) = result(state) {
         return Some(format!("the first version could not be tested ({why})"));
     }
     match &state.pods.running.retest.as_ref()?.result {
-        CheckResult::NotRun(why) => Some(format!("stable could not be tested after the rollback ({why})")),
-        CheckResult::Tolerated(why) => Some(format!("stable missed some cases after the last rollback ({why})")),
-        CheckResult::Passed | CheckResult::Pending | CheckResult::Failed(_) => None,
+        CheckOutcome::NotRun(why) => Some(format!("stable could not be tested after the rollback ({why})")),
+        CheckOutcome::Tolerated(why) => Some(format!("stable missed some cases after the last rollback ({why})")),
+        CheckOutcome::Passed | CheckOutcome::Pending | CheckOutcome::Failed(_) => None,
     }
 }
 
@@ -42,17 +42,17 @@ pub(super) fn pending_test(agent: &AgentContext<'_>, state: &RolloutState) -> Op
     if state.active.is_some() || agent.total_replicas() == 0 || agent.is_app_deleted() {
         return None;
     }
-    if result(state) == Some(&CheckResult::Pending) {
+    if result(state) == Some(&CheckOutcome::Pending) {
         return Some("testing the first version".to_owned());
     }
     let retest = state.pods.running.retest.as_ref();
-    if retest.is_some_and(|retest| retest.attempts == 0 && !matches!(retest.result, CheckResult::NotRun(_))) {
+    if retest.is_some_and(|retest| retest.attempts == 0 && !matches!(retest.result, CheckOutcome::NotRun(_))) {
         return Some("testing stable after the rollback".to_owned());
     }
     release_check::pending(agent, state)
 }
 
-fn result(state: &RolloutState) -> Option<&CheckResult> {
+fn result(state: &RolloutState) -> Option<&CheckOutcome> {
     state.pods.running.first_test.as_ref().map(|test| &test.result)
 }
 

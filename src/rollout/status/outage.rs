@@ -9,7 +9,7 @@ use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::serving::{Serving, Substitute};
 use crate::rollout::rules::conversations::test_secrets;
 use crate::rollout::state::active::ActiveRollout;
-use crate::rollout::state::check::CheckResult;
+use crate::rollout::state::check::CheckOutcome;
 use crate::rollout::state::failure::HeldFailure;
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::stable_check::StableFinding;
@@ -74,7 +74,7 @@ pub(super) fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<
     if let Some(finding) = finding.as_deref().or(has_stand_in.then_some(NO_ANSWER_YET)) {
         return Some(StatusProblem::new(Reason::StableNotAnswering, finding).then(advice));
     }
-    if let Some(CheckResult::Failed(why)) = state.pods.running.retest.as_ref().map(|test| &test.result) {
+    if let Some(CheckOutcome::Failed(why)) = state.pods.running.retest.as_ref().map(|test| &test.result) {
         let message = format!("stable fails its tests after the rollback ({why})");
         return Some(
             StatusProblem::new(Reason::StableFailsTests, message).then("correct any outdated test").then(advice),

@@ -10,7 +10,7 @@ use crate::rollout::input::context::AgentContext;
 use crate::rollout::rules::running::is_at_rest;
 use crate::rollout::rules::running::readiness::{self, Readiness};
 use crate::rollout::state::active::{ActiveRollout, Phase};
-use crate::rollout::state::check::{CheckCause, CheckResult};
+use crate::rollout::state::check::{CheckCause, CheckOutcome};
 use crate::rollout::state::measurement_error::MeasurementError;
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::release_check::ReleaseCheck;
@@ -35,8 +35,8 @@ pub(super) fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<
     }
     match (readiness::of_app(agent, check), &check.test.result) {
         (Readiness::Blocked(why), _) => Some(StatusProblem::new(Reason::NotTested, why)),
-        (_, CheckResult::Failed(why)) => Some(failure(check, why)),
-        (_, CheckResult::NotRun(why)) if elapsed(check.since, check.test.at) >= agent.progress_deadline() => {
+        (_, CheckOutcome::Failed(why)) => Some(failure(check, why)),
+        (_, CheckOutcome::NotRun(why)) if elapsed(check.since, check.test.at) >= agent.progress_deadline() => {
             Some(StatusProblem::new(Reason::NotTested, cannot_test(why)))
         }
         _ => None,
@@ -49,7 +49,7 @@ pub(super) fn pod_problem(agent: &AgentContext<'_>, state: &RolloutState) -> Opt
     let check = state.release_check()?;
     match (readiness::of_app(agent, check), &check.test.result) {
         (Readiness::Blocked(why), _) => Some(why),
-        (_, CheckResult::Failed(why)) => Some(format!("the running release fails: {why}")),
+        (_, CheckOutcome::Failed(why)) => Some(format!("the running release fails: {why}")),
         (Readiness::Failed(why) | Readiness::FailedByVersion(why), _) => Some(why),
         _ => None,
     }
@@ -63,17 +63,18 @@ pub(super) fn pending(agent: &AgentContext<'_>, state: &RolloutState) -> Option<
     }
     Some(match (readiness::of_app(agent, check), &check.test.result) {
         (Readiness::Waiting { what, .. }, _) => format!("waiting for {what}"),
-        (_, CheckResult::NotRun(why)) => cannot_test(why),
+        (_, CheckOutcome::NotRun(why)) => cannot_test(why),
         _ => "testing the running release".to_owned(),
     })
 }
 
 pub(super) fn warnings(agent: &AgentContext<'_>, state: &RolloutState) -> Vec<String> {
     let mut warnings = Vec::new();
-    if let Some(CheckResult::NotRun(why)) = state.pods.running.check(CheckCause::TestsEdited).map(|check| &check.result)
+    if let Some(CheckOutcome::NotRun(why)) =
+        state.pods.running.check(CheckCause::TestsEdited).map(|check| &check.result)
     {
         warnings.push(format!("cannot run the edited tests, retrying: {why}"));
-    } else if let Some(CheckResult::Tolerated(why)) = state.release_check().map(|check| &check.test.result) {
+    } else if let Some(CheckOutcome::Tolerated(why)) = state.release_check().map(|check| &check.test.result) {
         warnings.push(format!("the running release has not passed all tests ({why})"));
     }
     warnings.extend(state.unguarded_warning());
@@ -90,7 +91,7 @@ pub(super) fn has_new_image(agent: &AgentContext<'_>, state: &RolloutState) -> b
 /// The verdict on a commit that a failed check suspects.
 pub(super) fn of_suspect(check: &ReleaseCheck) -> String {
     match &check.test.result {
-        CheckResult::Failed(why) => failure(check, why).text(),
+        CheckOutcome::Failed(why) => failure(check, why).text(),
         _ => "the app failed its tests after this commit, and has changed since".to_owned(),
     }
 }

@@ -18,7 +18,6 @@ const PLACES: &[&str] = &[
     "rollout/rules/waiting.rs::cause_and_words",
     "rollout/rules/waiting.rs::fmt",
     "rollout/rules/after.rs",
-    "rollout/rules/trigger.rs::fmt",
     "rollout/rules/pack_content.rs::why_refused",
     "rollout/rules/measuring.rs",
     "rollout/rules/conversations.rs::new",
@@ -38,7 +37,8 @@ const PLACES: &[&str] = &[
     "manifest/workload/mod.rs::complete",
     "rollout/status/guarded.rs::problem",
     "rollout/status/first_version.rs::problem",
-    "rollout/status/released.rs",
+    "rollout/status/verdict/findings.rs",
+    "rollout/status/verdict/released.rs",
     "rollout/status/outage.rs::problem",
     "rollout/status/outage.rs::describe",
     "rollout/status/outage.rs::finding",
@@ -96,13 +96,14 @@ fn code_in(path: &str) -> String {
     awaited.replace_all(&code, "(\"waiting for ").into_owned()
 }
 
-/// The first function with this name. It ends at the first brace with the indentation of its start.
-fn function<'a>(code: &'a str, name: &str) -> Option<&'a str> {
+/// All functions with this name. Each ends at the first brace with the indentation of its start.
+fn functions(code: &str, name: &str) -> Option<String> {
     let signature = Regex::new(&format!(r"(?m)^( *)\S*? ?(?:async )?fn {name}[(<]")).unwrap();
-    let found = signature.captures(code)?;
-    let rest = &code[found.get(0)?.start()..];
-    let end = rest.find(&format!("\n{}}}", &found[1]))?;
-    Some(&rest[..end])
+    let body = |found: regex::Captures<'_>| {
+        let rest = &code[found.get(0)?.start()..];
+        Some(&rest[..rest.find(&format!("\n{}}}", &found[1]))?])
+    };
+    Some(String::from_iter(signature.captures_iter(code).filter_map(body))).filter(|bodies| !bodies.is_empty())
 }
 
 /// Whether a string has enough words for a message, and does not continue another one.
@@ -116,13 +117,13 @@ fn messages_in(place: &str) -> Vec<String> {
     let path = parts.next().unwrap();
     let whole = code_in(&format!("src/{path}"));
     let code = match parts.next() {
-        Some(name) => function(&whole, name).unwrap_or_else(|| panic!("{place} not found")),
-        None => whole.as_str(),
+        Some(name) => functions(&whole, name).unwrap_or_else(|| panic!("{place} not found")),
+        None => whole,
     };
     // Raw strings, characters and the reasons of panics are matched only to skip their quotes.
     let skipped = r##"r#".*?"#|\br"[^"]*"|'(?:\\.|[^'\\])'|\.expect\("[^"]*""##;
     let literal = Regex::new(&format!(r#"(?s){skipped}|"((?:\\.|[^"\\])*)""#)).unwrap();
-    let strings = literal.captures_iter(code).filter_map(|found| found.get(1));
+    let strings = literal.captures_iter(&code).filter_map(|found| found.get(1));
     strings.map(|string| string.as_str().to_owned()).filter(|text| is_message(text)).collect()
 }
 

@@ -73,7 +73,7 @@ async fn a_pipeline_waits_for_its_commits_and_people_abort_retry_and_promote() {
         .await;
     wait("HEAD", 0, "is live");
     let skipped = site.push_file(VALUES, "tag: 1.5.0\nhost: shop\n", "a release that the tool skips");
-    wait(&release("1.0.0", "store").await, 0, "live; nothing was tested");
+    wait(&release("1.0.0", "store").await, 0, "nothing was tested, because the commit started no rollout");
     wait(&skipped, 5, "replaced by a newer commit");
     steer("promote", 3, "only while Serin can reach git");
     steer("retry", 3, "run git revert");
@@ -316,7 +316,7 @@ async fn without_any_push_releases_are_promoted_and_rolled_back_and_reverts_can_
     site.terminate().await;
     let retry = ["retry", AGENT, "-n", &site.namespace, "--yes", &kubeconfig];
     assert_eq!(serin_in(site.clone.directory(), &retry).code, 0);
-    wait_for_head("--timeout=1s", 6, "waiting for Serin to fetch the retry");
+    wait_for_head("--timeout=1s", 6, "waiting for Serin to fetch commit");
     site.start_with_flags(&flags).await;
     end_with("abort").await;
     wait_for_head("--timeout=3m", 1, "so revert commit");

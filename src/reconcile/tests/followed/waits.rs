@@ -70,7 +70,7 @@ fn a_file_that_changes_no_pod_waits_for_the_tool_and_never_gets_the_verdict_of_a
     let [mut app, _] = with_argo_cd();
     app.commit(SHARED, "-rude");
     app.sync(120);
-    let docs = app.commit("docs/runbook.md", "text");
+    let docs = app.commit("doc/runbook.md", "text");
     app.test.assert_git_wait(&docs, PASSED, "changes no manifests");
     let source = app.commit("src/main.py", "code");
     app.test.run_for(60);

@@ -15,7 +15,7 @@ use crate::rollout::rules::isolation::has_conversations;
 use crate::rollout::rules::measuring::{FoundTemplate, find_template};
 use crate::rollout::rules::outcome::Transition;
 use crate::rollout::state::cases::TestedCases;
-use crate::rollout::state::check::{CheckCause, CheckRecord, CheckResult};
+use crate::rollout::state::check::{CheckCause, CheckOutcome, CheckRecord};
 use crate::rollout::state::measurement_error::MeasurementError;
 use crate::text::inert;
 use crate::workload::AgentSide;
@@ -43,7 +43,7 @@ pub(super) struct CheckAttempt {
 /// The worst result of all metrics.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct AttemptResult {
-    result: CheckResult,
+    result: CheckOutcome,
     error: Option<MeasurementError>,
 }
 
@@ -66,7 +66,7 @@ impl<'a> CheckTests<'a> {
         all.filter(|metric| is_test(metric) && (cause != CheckCause::Rollback || confirms(metric))).collect()
     }
 
-    /// The current value of [`CheckRecord::inputs`]. A restart may repair a version that has failed.
+    /// The current value of [`CheckRecord::inputs`]. A restart may repair a failed version.
     pub(super) fn inputs(&self, cause: CheckCause) -> String {
         match cause {
             CheckCause::FirstVersion | CheckCause::Release => hash(&self.with_restart()),
@@ -113,7 +113,7 @@ pub(super) fn attempt(agent: &AgentContext<'_>, cause: CheckCause, next: &mut Tr
     }
 
     let mut failing_cases = BTreeSet::new();
-    let mut worst = AttemptResult { result: CheckResult::Passed, error: None };
+    let mut worst = AttemptResult { result: CheckOutcome::Passed, error: None };
     match &tests {
         Ok(tests) => {
             for (metric, measurement) in ask(agent, tests, cause, &before, next)? {
@@ -122,7 +122,7 @@ pub(super) fn attempt(agent: &AgentContext<'_>, cause: CheckCause, next: &mut Tr
                 failing_cases.extend(measurement.details.failing_cases.iter().cloned());
             }
         }
-        Err(why) => worst.result = CheckResult::NotRun(why.clone()),
+        Err(why) => worst.result = CheckOutcome::NotRun(why.clone()),
     }
 
     next.wake_by(agent.now);
@@ -170,19 +170,19 @@ fn with_attempt(cause: CheckCause, record: CheckRecord, attempt: AttemptResult) 
     let attempts = record.attempts.saturating_add(1);
     let stays_silent = attempt.error == Some(MeasurementError::NoAnswer) && attempts >= UNANSWERED_ATTEMPTS;
     let result = match attempt.result {
-        CheckResult::NotRun(why) if cause == CheckCause::Release && stays_silent => CheckResult::Failed(why),
+        CheckOutcome::NotRun(why) if cause == CheckCause::Release && stays_silent => CheckOutcome::Failed(why),
         // Only a pass ends a failure.
-        CheckResult::NotRun(_) | CheckResult::Pending if record.has_failed() => {
+        CheckOutcome::NotRun(_) | CheckOutcome::Pending if record.has_failed() => {
             return CheckRecord { attempts, ..record };
         }
         // The tests can be written for a release that is not deployed yet.
-        CheckResult::Failed(why) if cause == CheckCause::TestsEdited => CheckResult::Tolerated(why),
+        CheckOutcome::Failed(why) if cause == CheckCause::TestsEdited => CheckOutcome::Tolerated(why),
         result => result,
     };
     CheckRecord { attempts, result, error: attempt.error, ..record }
 }
 
-fn judge(cause: CheckCause, metric: &Metric, measurement: &Measurement, earlier_attempts: u32) -> CheckResult {
+fn judge(cause: CheckCause, metric: &Metric, measurement: &Measurement, earlier_attempts: u32) -> CheckOutcome {
     match cause {
         CheckCause::FirstVersion => judge_first(metric, measurement, earlier_attempts),
         CheckCause::Release | CheckCause::Rollback | CheckCause::TestsEdited => judge_repeated(metric, measurement),
@@ -190,19 +190,19 @@ fn judge(cause: CheckCause, metric: &Metric, measurement: &Measurement, earlier_
 }
 
 /// A first version has no earlier result, so the condition of its metric decides.
-fn judge_first(metric: &Metric, measurement: &Measurement, earlier_attempts: u32) -> CheckResult {
+fn judge_first(metric: &Metric, measurement: &Measurement, earlier_attempts: u32) -> CheckOutcome {
     let shown = |text: &str| format!("{}: {text}", metric.name);
     let value = match &measurement.result {
         Ok(measured) => measured.value,
-        Err(why) => return CheckResult::NotRun(shown(why)),
+        Err(why) => return CheckOutcome::NotRun(shown(why)),
     };
     let details = &measurement.details;
     let failure = |cases: &TestedCases| {
         if let Some(confirmation) = details.cases.as_ref().and_then(|all| all.confirmation.as_ref()) {
-            return CheckResult::Failed(shown(&confirmation.to_string()));
+            return CheckOutcome::Failed(shown(&confirmation.to_string()));
         }
         let first = cases.failed.first().map(|case| format!(", {case}")).unwrap_or_default();
-        CheckResult::Failed(shown(&format!("{cases}{first}")))
+        CheckOutcome::Failed(shown(&format!("{cases}{first}")))
     };
     if let Some(required) = details.required.as_ref().filter(|cases| cases.passed < cases.total) {
         return failure(required);
@@ -210,33 +210,33 @@ fn judge_first(metric: &Metric, measurement: &Measurement, earlier_attempts: u32
     // One run of the cases is too few samples for a verdict, unless all of them fail.
     let is_met = metric.verdict.is_some() || metric.condition.is_met_by(value);
     match details.cases.as_ref().filter(|cases| !is_met || cases.passed == 0) {
-        None => CheckResult::Passed,
-        Some(_) if earlier_attempts < metric.failure_limit => CheckResult::Pending,
+        None => CheckOutcome::Passed,
+        Some(_) if earlier_attempts < metric.failure_limit => CheckOutcome::Pending,
         Some(cases) => failure(cases),
     }
 }
 
 /// A rollout tolerates a few cases that fail on both versions, so these do not degrade the agent.
-fn judge_repeated(metric: &Metric, measurement: &Measurement) -> CheckResult {
+fn judge_repeated(metric: &Metric, measurement: &Measurement) -> CheckOutcome {
     if let Err(why) = &measurement.result {
-        return CheckResult::NotRun(format!("{}: {why}", metric.name));
+        return CheckOutcome::NotRun(format!("{}: {why}", metric.name));
     }
     let Some(cases) = measurement.details.cases.as_ref().filter(|cases| cases.passed < cases.total) else {
-        return CheckResult::Passed;
+        return CheckOutcome::Passed;
     };
-    let Some(confirmation) = &cases.confirmation else { return CheckResult::Passed };
+    let Some(confirmation) = &cases.confirmation else { return CheckOutcome::Passed };
     let why = format!("{}: {}", metric.name, inert(&confirmation.to_string()));
     if measurement.details.has_unanswered_case || confirmation.fails() || 2 * cases.passed < cases.total {
-        CheckResult::Failed(why)
+        CheckOutcome::Failed(why)
     } else {
-        CheckResult::Tolerated(why)
+        CheckOutcome::Tolerated(why)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use CheckCause::{FirstVersion, Release, Rollback, TestsEdited};
-    use CheckResult::{Failed, NotRun, Passed, Pending, Tolerated};
+    use CheckOutcome::{Failed, NotRun, Passed, Pending, Tolerated};
     use MeasurementError::NoAnswer;
     use jiff::Timestamp;
 

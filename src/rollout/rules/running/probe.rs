@@ -16,7 +16,7 @@ use crate::rollout::rules::measuring::find_template;
 use crate::rollout::rules::outcome::Transition;
 use crate::rollout::rules::waiting::WaitReason;
 use crate::rollout::state::active::{ActiveRollout, Phase};
-use crate::rollout::state::check::CheckResult;
+use crate::rollout::state::check::CheckOutcome;
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::stable_check::{StableCheck, StableFinding, SuspectCase};
 use crate::workload::AgentSide;
@@ -135,7 +135,7 @@ pub(super) fn new_suspect<'a>(agent: &AgentContext<'a>, state: &RolloutState) ->
 
 fn was_tested(agent: &AgentContext<'_>) -> bool {
     let has_passed =
-        agent.state.pods.running.first_test.as_ref().is_some_and(|test| test.result == CheckResult::Passed);
+        agent.state.pods.running.first_test.as_ref().is_some_and(|test| test.result == CheckOutcome::Passed);
     has_passed || agent.state.promotions.iter().any(|promotion| promotion.candidate.digest == agent.stable.digest)
 }
 

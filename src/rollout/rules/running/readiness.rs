@@ -127,7 +127,11 @@ fn judge(
     match progress {
         UpdateProgress::Complete | UpdateProgress::NoReplicas => Readiness::Ready,
         UpdateProgress::Settling(until) => Readiness::Waiting { what: update_of(workload), until },
-        UpdateProgress::Held(why) | UpdateProgress::Stuck(why) if has_lasted(check.since, RESTART_TIME) => {
+        UpdateProgress::Held(why) if has_lasted(check.since, RESTART_TIME) => {
+            Readiness::Blocked(format!("{name} {why}"))
+        }
+        // An old pod can fail its probe for a moment, while it is the only one that serves.
+        UpdateProgress::Stuck { why, since } if has_lasted(since, RESTART_TIME) => {
             Readiness::Blocked(format!("{name} {why}"))
         }
         UpdateProgress::Failing { why, since }
@@ -143,7 +147,7 @@ fn judge(
             let why = format!("the new pods of {name} are not ready after {limit} (see `kubectl describe pod`)");
             if runs_unready { Readiness::FailedByVersion(why) } else { Readiness::Blocked(why) }
         }
-        UpdateProgress::Updating { .. } | UpdateProgress::Stuck(_) => waiting(agent, update_of(workload)),
+        UpdateProgress::Updating { .. } | UpdateProgress::Stuck { .. } => waiting(agent, update_of(workload)),
     }
 }
 

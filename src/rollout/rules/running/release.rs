@@ -10,7 +10,7 @@ use crate::rollout::facts::Fact;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::rules::outcome::Transition;
 use crate::rollout::rules::waivers;
-use crate::rollout::state::check::{CheckCause, CheckRecord, CheckResult};
+use crate::rollout::state::check::{CheckCause, CheckOutcome, CheckRecord};
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::release_check::{CheckEvidence, ObservedRelease, ReadyPods, ReleaseCheck};
 
@@ -65,7 +65,7 @@ fn open_check(agent: &AgentContext<'_>, check: &mut ReleaseCheck, next: &mut Tra
             if !check.test.has_failed() {
                 note_failure(&next.state, check);
             }
-            check.test.result = CheckResult::Failed(why);
+            check.test.result = CheckOutcome::Failed(why);
             check.test.error = None;
             next.wake_by(after(agent.now, POD_POLL));
         }
@@ -83,9 +83,9 @@ fn has_first_test(agent: &AgentContext<'_>) -> bool {
 fn has_passed_retest(tests: &CheckTests<'_>, check: &ReleaseCheck, state: &RolloutState) -> bool {
     let Some(retest) = state.pods.running.retest.as_deref() else { return false };
     check.evidence.follows_rollback
-        && check.test.result == CheckResult::Pending
+        && check.test.result == CheckOutcome::Pending
         && check.changed_siblings().is_empty()
-        && retest.result == CheckResult::Passed
+        && retest.result == CheckOutcome::Passed
         && tests.are_covered_by(retest)
 }
 
@@ -142,7 +142,7 @@ pub(super) fn note_attempt(attempt: CheckAttempt, state: &mut RolloutState) {
 
 /// Passes the check on the evidence of another test.
 fn pass(state: &RolloutState, check: &mut ReleaseCheck) {
-    check.test.result = CheckResult::Passed;
+    check.test.result = CheckOutcome::Passed;
     check.test.error = None;
     note_pass(state, check);
 }

@@ -1,6 +1,6 @@
 //! The verdict on each recent commit: that of the release in which the tool has deployed it.
 
-use super::{Verdict, VerdictCause, VerdictState};
+use super::{ReleaseVerdict, VerdictCause, VerdictState};
 use crate::api::deploy_tool::ProblemState;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::state::candidates::RejectedCandidate;
@@ -15,17 +15,19 @@ const WITHDRAWN: &str = "rolled back before its verdict, by your tool or by a re
 impl ReleaseDetails {
     /// The verdict on one of its commits. `None`: an earlier release has written the status, and
     /// the commit has the verdict of the condition `Released`.
-    pub(crate) fn verdict_on(&self, commit: &CommitDetails) -> Option<Verdict> {
-        let refusal = self.refusal.as_ref().map(|why| Verdict::new(VerdictCause::ManifestRefused, why));
+    pub(crate) fn verdict_on(&self, commit: &CommitDetails) -> Option<ReleaseVerdict> {
+        let refusal = self.refusal.as_ref().map(|why| ReleaseVerdict::new(VerdictCause::ManifestRefused, why));
         match &commit.progress {
             CommitProgress::Deployed => self.verdict.clone(),
-            CommitProgress::Pending { message } => Some(Verdict::new(VerdictCause::NotDeployed, message)),
-            CommitProgress::Failed { message } => Some(Verdict::new(VerdictCause::CommitFailed, message)),
-            CommitProgress::Replaced => Some(Verdict::new(VerdictCause::Replaced, "replaced by another release")),
+            CommitProgress::Pending { message } => Some(ReleaseVerdict::new(VerdictCause::NotDeployed, message)),
+            CommitProgress::Failed { message } => Some(ReleaseVerdict::new(VerdictCause::CommitFailed, message)),
+            CommitProgress::Replaced => {
+                Some(ReleaseVerdict::new(VerdictCause::Replaced, "replaced by another release"))
+            }
             // The next step of a pipeline can depend on the manifest.
             CommitProgress::Released if refusal.is_some() => refusal,
             CommitProgress::Released => {
-                Some(Verdict::new(VerdictCause::Succeeded, "was live; another release has followed"))
+                Some(ReleaseVerdict::new(VerdictCause::Succeeded, "was live; another release has followed"))
             }
         }
     }
@@ -36,7 +38,7 @@ pub(super) fn of_revert_paths(
     agent: &AgentContext<'_>,
     state: &RolloutState,
     revert: Option<&RevertState>,
-    live: &Verdict,
+    live: &ReleaseVerdict,
 ) -> Vec<CommitDetails> {
     let Some(record) = state.followed.as_deref() else { return Vec::new() };
     let suspects = match revert {

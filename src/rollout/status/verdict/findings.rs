@@ -2,7 +2,7 @@
 
 use serde::Deserialize as _;
 
-use super::{Finding, VerdictCause};
+use super::{ReleaseFinding, VerdictCause};
 use crate::api::conditions::{ConditionType, Reason};
 use crate::api::workload::RolloutMode;
 use crate::rollout::input::context::AgentContext;
@@ -30,10 +30,10 @@ pub(super) fn of_release(
     next: &Transition,
     release: &ReleaseId,
     conditions: &AgentConditions,
-) -> Vec<Finding> {
+) -> Vec<ReleaseFinding> {
     let mut found = Vec::new();
     if let Some((_, why)) = why_not_synced(agent.world) {
-        found.push(Finding::new(VerdictCause::ManifestRefused, format!("not applied: {why}")));
+        found.push(ReleaseFinding::new(VerdictCause::ManifestRefused, format!("not applied: {why}")));
     }
     if agent.is_synced() {
         found.extend(delivery::partial(agent, &next.state));
@@ -48,7 +48,8 @@ pub(super) fn of_release(
         // A refused Service can cut users off, which matters more than the refusal.
         if found.iter().any(|finding| matches!(finding.cause, VerdictCause::Stable | VerdictCause::ManifestRefused)) {
             found.extend(
-                outage(agent, &next.state).map(|outage| Finding { cause: VerdictCause::FailedEarlier, ..outage }),
+                outage(agent, &next.state)
+                    .map(|outage| ReleaseFinding { cause: VerdictCause::FailedEarlier, ..outage }),
             );
         }
     }
@@ -60,7 +61,7 @@ pub(super) fn of_release(
 }
 
 /// The spec may have another version than the workload, so only an earlier verdict can count.
-fn earlier_verdict(agent: &AgentContext<'_>, release: &ReleaseId) -> Option<Finding> {
+fn earlier_verdict(agent: &AgentContext<'_>, release: &ReleaseId) -> Option<ReleaseFinding> {
     let condition = agent.world.agent.condition(&ConditionType::Released.to_string())?;
     let cause = match Reason::deserialize(&condition["reason"]).ok()? {
         Reason::Stable => VerdictCause::Stable,
@@ -68,27 +69,27 @@ fn earlier_verdict(agent: &AgentContext<'_>, release: &ReleaseId) -> Option<Find
         Reason::Progressing => VerdictCause::Interrupted,
         _ => return None,
     };
-    Some(Finding::new(cause, release.without_suffix(condition["message"].as_str()?)?))
+    Some(ReleaseFinding::new(cause, release.without_suffix(condition["message"].as_str()?)?))
 }
 
-fn of_check(agent: &AgentContext<'_>, state: &RolloutState) -> Option<Finding> {
+fn of_check(agent: &AgentContext<'_>, state: &RolloutState) -> Option<ReleaseFinding> {
     let problem = release_check::problem(agent, state)?;
     let has_failed = problem.reason == Reason::ReleaseFailed;
-    Some(Finding::of(if has_failed { VerdictCause::CheckFailed } else { VerdictCause::NotTested }, problem))
+    Some(ReleaseFinding::of(if has_failed { VerdictCause::CheckFailed } else { VerdictCause::NotTested }, problem))
 }
 
-fn of_rejection(agent: &AgentContext<'_>, next: &Transition) -> Option<Finding> {
+fn of_rejection(agent: &AgentContext<'_>, next: &Transition) -> Option<ReleaseFinding> {
     let rejected = next.state.rejection(&agent.candidate.as_ref()?.digest)?;
     let cause = if reverting(agent, next).is_some() { VerdictCause::Reverting } else { VerdictCause::Rejected };
-    Some(Finding { cause, message: rejected.summary(), next: Vec::from_iter(rejected.accept_hint(&agent.key)) })
+    Some(ReleaseFinding { cause, message: rejected.summary(), next: Vec::from_iter(rejected.accept_hint(&agent.key)) })
 }
 
-fn with_canaries(agent: &AgentContext<'_>, next: &Transition) -> Vec<Finding> {
+fn with_canaries(agent: &AgentContext<'_>, next: &Transition) -> Vec<ReleaseFinding> {
     let mut found = Vec::new();
     if agent.is_settling() {
-        found.push(Finding::new(VerdictCause::Settling, JUST_CHANGED));
+        found.push(ReleaseFinding::new(VerdictCause::Settling, JUST_CHANGED));
     }
-    found.extend(unprocessed_change(agent, &next.state).map(|what| Finding::new(VerdictCause::Starting, what)));
+    found.extend(unprocessed_change(agent, &next.state).map(|what| ReleaseFinding::new(VerdictCause::Starting, what)));
     found.extend(if agent.candidate.is_some() { of_candidate(agent, next) } else { of_stable(agent, next) });
     found
 }
@@ -106,30 +107,32 @@ fn unprocessed_change(agent: &AgentContext<'_>, state: &RolloutState) -> Option<
         .then_some("the version is about to be retried")
 }
 
-fn of_candidate(agent: &AgentContext<'_>, next: &Transition) -> Vec<Finding> {
+fn of_candidate(agent: &AgentContext<'_>, next: &Transition) -> Vec<ReleaseFinding> {
     let state = &next.state;
     let mut found = Vec::new();
     if let Some(correction) = wait_for_correction(agent, state) {
-        found.push(Finding::new(VerdictCause::Corrected, correction.to_string()));
+        found.push(ReleaseFinding::new(VerdictCause::Corrected, correction.to_string()));
     }
     if state.has_undeployed_revert() {
-        found.push(Finding::new(VerdictCause::Reverted, "git has reverted this version"));
+        found.push(ReleaseFinding::new(VerdictCause::Reverted, "git has reverted this version"));
     }
     found.push(match &next.waiting {
         Some(why) if has_failed_beside_broken_stable(why, state) => match outage(agent, state) {
-            Some(outage) => {
-                Finding { cause: VerdictCause::FailureKept, message: format!("{why}; {}", outage.message), ..outage }
-            }
-            None => Finding::new(VerdictCause::FailureKept, why.to_string()),
+            Some(outage) => ReleaseFinding {
+                cause: VerdictCause::FailureKept,
+                message: format!("{why}; {}", outage.message),
+                ..outage
+            },
+            None => ReleaseFinding::new(VerdictCause::FailureKept, why.to_string()),
         },
-        Some(why) if why.needs_person() => Finding::new(VerdictCause::CannotStart, why.to_string()),
+        Some(why) if why.needs_person() => ReleaseFinding::new(VerdictCause::CannotStart, why.to_string()),
         Some(why @ WaitReason::EarlierStage { has_rejected: true, .. }) => {
-            Finding::new(VerdictCause::RejectedEarlierStage, why.to_string())
+            ReleaseFinding::new(VerdictCause::RejectedEarlierStage, why.to_string())
         }
         Some(why @ (WaitReason::SwitchedOff | WaitReason::EarlierStage { .. })) => {
-            Finding::new(VerdictCause::OnTrial, why.to_string())
+            ReleaseFinding::new(VerdictCause::OnTrial, why.to_string())
         }
-        Some(_) | None => Finding::new(VerdictCause::OnTrial, "the version is not promoted yet"),
+        Some(_) | None => ReleaseFinding::new(VerdictCause::OnTrial, "the version is not promoted yet"),
     });
     found
 }
@@ -145,33 +148,39 @@ fn has_failed_beside_broken_stable(waiting: &WaitReason, state: &RolloutState) -
     }
 }
 
-fn of_stable(agent: &AgentContext<'_>, next: &Transition) -> Vec<Finding> {
+fn of_stable(agent: &AgentContext<'_>, next: &Transition) -> Vec<ReleaseFinding> {
     let state = &next.state;
     let mut found = Vec::new();
-    found.extend(first_version::problem(agent, state).map(|it| Finding::of(VerdictCause::FirstVersionFailed, it)));
+    found.extend(
+        first_version::problem(agent, state).map(|it| ReleaseFinding::of(VerdictCause::FirstVersionFailed, it)),
+    );
     let has_run = state.stable.as_ref().is_some_and(|stable| stable.digest == agent.stable.digest);
     let is_promoting = state.active.as_ref().is_some_and(|rollout| rollout.phase == Phase::Promoting);
     if !has_run || is_promoting || state.active.is_some() && agent.candidate_available() > 0 {
-        found.push(Finding::new(VerdictCause::Promoting, "waiting for stable to serve all requests with this version"));
+        found.push(ReleaseFinding::new(
+            VerdictCause::Promoting,
+            "waiting for stable to serve all requests with this version",
+        ));
     }
     found.extend(without_pods(agent));
-    found.extend(first_version::pending_test(agent, state).map(|test| Finding::new(VerdictCause::Testing, test)));
+    found
+        .extend(first_version::pending_test(agent, state).map(|test| ReleaseFinding::new(VerdictCause::Testing, test)));
     // After a key rotation, `Stable` tells users that they can revoke the old key.
     if is_message_pending(agent, next) {
-        found.push(Finding::new(VerdictCause::Testing, "waiting for stable to answer a test message"));
+        found.push(ReleaseFinding::new(VerdictCause::Testing, "waiting for stable to answer a test message"));
     }
     found.extend(outage(agent, state));
     found.push(live(format!("stable runs {}", agent.stable.title()), state));
     found
 }
 
-fn outage(agent: &AgentContext<'_>, state: &RolloutState) -> Option<Finding> {
+fn outage(agent: &AgentContext<'_>, state: &RolloutState) -> Option<ReleaseFinding> {
     let problem = guarded::problem(agent, agent.world.other_tool.as_ref()?, state)?;
     (agent.safeguards.maintains_stable && problem.reason.is_outage())
-        .then(|| Finding::of(VerdictCause::Outage, problem))
+        .then(|| ReleaseFinding::of(VerdictCause::Outage, problem))
 }
 
-fn without_pods(agent: &AgentContext<'_>) -> Option<Finding> {
+fn without_pods(agent: &AgentContext<'_>) -> Option<ReleaseFinding> {
     let has_pod = agent.stable_deployment.as_ref().is_some_and(|stable| stable.ready > 0);
     if has_pod || agent.total_replicas() == 0 || !agent.safeguards.maintains_stable {
         return None;
@@ -183,50 +192,53 @@ fn without_pods(agent: &AgentContext<'_>) -> Option<Finding> {
     let lacks_node = agent.pods_of(AgentSide::Stable).any(|pod| pod.state == PodState::Unschedulable);
     let is_final = is_overdue || has_failed && !lacks_node;
     let cause = if is_final { VerdictCause::PodsFailing } else { VerdictCause::PodsStarting };
-    Some(Finding::new(cause, "stable has no ready pod"))
+    Some(ReleaseFinding::new(cause, "stable has no ready pod"))
 }
 
 /// The findings about a workload whose pods another tool runs.
-fn of_workload(agent: &AgentContext<'_>, state: &RolloutState) -> Vec<Finding> {
+fn of_workload(agent: &AgentContext<'_>, state: &RolloutState) -> Vec<ReleaseFinding> {
     let mut found = Vec::new();
     if agent.is_settling() {
-        found.push(Finding::new(VerdictCause::Settling, WORKLOAD_JUST_CHANGED));
+        found.push(ReleaseFinding::new(VerdictCause::Settling, WORKLOAD_JUST_CHANGED));
     }
     let is_checked = state.release_check().is_some_and(|check| check.test.version == agent.stable.digest);
     if agent.candidate.is_some() || state.active.is_some() || !is_checked {
-        found.push(Finding::new(VerdictCause::OnTrial, "the running release has no verdict yet"));
+        found.push(ReleaseFinding::new(VerdictCause::OnTrial, "the running release has no verdict yet"));
         return found;
     }
     // An open check waits for the pods itself, and has the cause.
     if let Some(test) = release_check::pending(agent, state) {
-        found.push(Finding::new(VerdictCause::Testing, test));
+        found.push(ReleaseFinding::new(VerdictCause::Testing, test));
     } else if let Some((reason, why)) = in_place::missing_pods(agent, state) {
         let has_failed = reason == Reason::PodsFailing;
-        found.push(Finding::new(if has_failed { VerdictCause::PodsFailing } else { VerdictCause::PodsStarting }, why));
+        found.push(ReleaseFinding::new(
+            if has_failed { VerdictCause::PodsFailing } else { VerdictCause::PodsStarting },
+            why,
+        ));
     }
     found.push(live(format!("users get {}", agent.stable.title()), state));
     found
 }
 
-fn live(message: String, state: &RolloutState) -> Finding {
+fn live(message: String, state: &RolloutState) -> ReleaseFinding {
     let mut sentences = vec![message];
     sentences.extend(first_version::warning(state));
     sentences.extend(state.unguarded_warning());
-    Finding::new(VerdictCause::Stable, sentences.join("; warning: "))
+    ReleaseFinding::new(VerdictCause::Stable, sentences.join("; warning: "))
 }
 
 /// Only a stable version that cannot serve fails the release, because the tool may roll a failure
 /// back. Any other problem is a warning.
-fn of_conditions(conditions: &AgentConditions) -> Vec<Finding> {
+fn of_conditions(conditions: &AgentConditions) -> Vec<ReleaseFinding> {
     let mut found = Vec::new();
-    found.extend(conditions.reconciling().map(|what| Finding::new(VerdictCause::Scaling, what)));
+    found.extend(conditions.reconciling().map(|what| ReleaseFinding::new(VerdictCause::Scaling, what)));
     for problem in conditions.problems() {
         let cause = match problem.reason {
             Reason::StableCutOff | Reason::ReferenceLost | Reason::ProgressDeadlineExceeded => VerdictCause::Outage,
             _ if problem.kind == ConditionType::Ready => VerdictCause::Scaling,
             _ => continue,
         };
-        found.push(Finding::new(cause, &problem.message));
+        found.push(ReleaseFinding::new(cause, &problem.message));
     }
     found
 }

@@ -1,6 +1,6 @@
 //! The verdict on a release of a followed workload. This file says why a release has its verdict.
 //!
-//! Several things can be true of a release at once. Each is a [`Finding`], and the one whose
+//! Several things can be true of a release at once. Each is a [`ReleaseFinding`], and the one whose
 //! [`VerdictCause`] comes first decides. The conditions, `serin status`, `serin wait` and the web
 //! page only present the result.
 //!
@@ -167,14 +167,14 @@ impl VerdictState {
 
 /// One thing that is true of a release.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Finding {
+pub(super) struct ReleaseFinding {
     cause: VerdictCause,
     pub(super) message: String,
     /// What a person can do about it.
     next: Vec<String>,
 }
 
-impl Finding {
+impl ReleaseFinding {
     pub(super) fn new(cause: VerdictCause, message: impl Into<String>) -> Self {
         Self { cause, message: message.into(), next: Vec::new() }
     }
@@ -186,7 +186,7 @@ impl Finding {
 
 /// `status.details.release.verdict` of an AgentRuntime.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Verdict {
+pub(crate) struct ReleaseVerdict {
     pub(crate) state: VerdictState,
     pub(crate) cause: VerdictCause,
     pub(crate) message: String,
@@ -198,13 +198,13 @@ pub(crate) struct Verdict {
     pub(crate) warnings: Vec<String>,
 }
 
-impl Verdict {
+impl ReleaseVerdict {
     pub(crate) fn new(cause: VerdictCause, message: impl Into<String>) -> Self {
         Self { state: cause.state(), cause, message: message.into(), next: Vec::new(), warnings: Vec::new() }
     }
 
     /// The verdict on a release with these `findings`. Without any, nothing is known about it.
-    fn decide<'a>(findings: impl IntoIterator<Item = &'a Finding>) -> Self {
+    fn decide<'a>(findings: impl IntoIterator<Item = &'a ReleaseFinding>) -> Self {
         match findings.into_iter().min_by_key(|finding| finding.cause) {
             Some(first) => Self { next: first.next.clone(), ..Self::new(first.cause, &first.message) },
             None => Self::new(VerdictCause::NotObserved, "the agent is suspended, or Serin has not read git"),
@@ -241,8 +241,8 @@ mod tests {
             (&[Stable, Scaling, Outage], VerdictState::Failed, Reason::Rejected),
             (&[Stable, Testing, PodsFailing], VerdictState::Failed, Reason::Rejected),
         ] {
-            let findings = Vec::from_iter(causes.iter().map(|cause| Finding::new(*cause, "")));
-            let verdict = Verdict::decide(&findings);
+            let findings = Vec::from_iter(causes.iter().map(|cause| ReleaseFinding::new(*cause, "")));
+            let verdict = ReleaseVerdict::decide(&findings);
             assert_eq!((verdict.state, verdict.cause.reason()), (state, reason), "{causes:?}");
         }
     }

@@ -1,6 +1,6 @@
 //! Presents the verdict as the condition `Released`, and as `status.details.release`.
 
-use super::{Verdict, VerdictCause, VerdictState, commits, findings};
+use super::{ReleaseVerdict, VerdictCause, VerdictState, commits, findings};
 use crate::api::conditions::{ConditionType, Reason};
 use crate::api::names::RETRY_ANNOTATION;
 use crate::api::workload::referenced_kind;
@@ -39,7 +39,7 @@ pub(in crate::rollout::status) fn render(
     let findings = findings::of_release(agent, next, release, conditions);
 
     // Health checks read the condition, so it stays `True` while stable scales.
-    let shown = Verdict::decide(findings.iter().filter(|finding| finding.cause != VerdictCause::Scaling));
+    let shown = ReleaseVerdict::decide(findings.iter().filter(|finding| finding.cause != VerdictCause::Scaling));
     let text = format!("{}{}", shown.text(), release.suffix());
     let condition = match shown.cause.reason() {
         reason @ Reason::Stable => Condition::is_true(KIND, reason, text),
@@ -47,7 +47,7 @@ pub(in crate::rollout::status) fn render(
         reason => Condition::is_unknown(KIND, reason, text),
     };
 
-    let mut verdict = Verdict::decide(&findings);
+    let mut verdict = ReleaseVerdict::decide(&findings);
     match verdict.state {
         VerdictState::Live => verdict.warnings.extend(conditions.problems().map(|problem| problem.message.clone())),
         VerdictState::Failed | VerdictState::NeedsPerson => {
