@@ -12,9 +12,9 @@
 //! | `failures` | | shows what keeps failing |
 //! | `telling` | [`Task::Announce`], [`Task::Notify`] | posts a commit status and a comment, or a notification |
 //! | `news` | | tells the log, the history and Events what has happened |
-//! | `fetch` | [`Task::Fetch`] | fetches the branch, and loads the manifests of a new commit |
 //! | `follow` | | reads the Deployment that an agent follows, and finds the commit behind it |
 //! | `status` | [`Task::Status`] | writes the status branch, polls the tools of followed agents for it, and notices other clusters that decide about the same manifests |
+//! | `fetch` | [`Task::Fetch`] | fetches the branch, and loads the manifests of a new commit |
 //! | `sync` | [`Task::Sync`], [`Task::Object`] | applies all objects except for agents, and queues each agent that differs |
 //! | `decisions` | [`Task::Publish`] | pushes decisions as commits, also if somebody else pushes at the same time |
 //! | `requests` | [`Task::Requests`] | turns decisions into pull requests, and follows them |

@@ -1,9 +1,10 @@
 //! Which commit of a source the statuses on the status branch are about.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use crate::api::deploy_tool::ProblemState;
 use crate::api::preset::Preset;
 use crate::ids::{BranchName, CommitSha, SourceName, TreePath};
 use crate::manifest::rules::Rules;
@@ -77,6 +78,9 @@ pub(crate) struct SyncRecord {
     /// The digest of the release at that commit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) release: Option<String>,
+    /// Whether it is suspended, or has ignored the branch for so long that no wait should go on.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_idle: bool,
     /// Why it has not deployed a later commit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) problem: Option<ToolProblem>,
@@ -100,6 +104,12 @@ impl SourceRecord {
         }
     }
 
+    /// No agent shows such an error if the commit is outside of its `revertPaths`.
+    fn failed_tools(&self) -> BTreeSet<String> {
+        let problems = self.tools.values().filter_map(|sync| sync.problem.as_ref());
+        problems.filter(|problem| problem.state == ProblemState::Failed).map(ToString::to_string).collect()
+    }
+
     /// What is wrong with the source, apart from the manifests of agents.
     pub(crate) fn warnings(&self, name: &SourceName) -> Vec<String> {
         let refused =
@@ -110,6 +120,7 @@ impl SourceRecord {
         refused
             .chain(self.not_deleted.clone())
             .chain(others)
+            .chain(self.failed_tools())
             .map(|problem| format!("source {name}: {problem}"))
             .collect()
     }

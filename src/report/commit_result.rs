@@ -23,7 +23,7 @@ use crate::rollout::state::candidates::rollback_summary;
 use crate::rollout::state::followed::DeployRecord;
 use crate::rollout::status::BEING_DELETED;
 use crate::rollout::status::details::RevertState;
-use crate::rollout::status::verdict::ReleaseVerdict;
+use crate::rollout::status::verdict::{ReleaseVerdict, VerdictCause};
 
 /// The text of a change about which there is no more to say.
 pub(crate) const LIVE: &str = "live";
@@ -77,7 +77,10 @@ impl LaterState<'_> {
     /// The verdict of a followed agent without a candidate. It also covers the agent's manifest.
     fn verdict_on_stable(&self) -> Option<&ReleaseVerdict> {
         let status = self.status.as_ref().filter(|_| self.manifest.is_some())?;
-        status.verdict().filter(|_| status.rollout.is_none() && !status.has_reason(Reason::NotPromoted))
+        let verdict =
+            status.verdict().filter(|_| status.rollout.is_none() && !status.has_reason(Reason::NotPromoted))?;
+        // A partial release is that of another commit.
+        (!matches!(verdict.cause, VerdictCause::DeployFailed | VerdictCause::PartlyApplied)).then_some(verdict)
     }
 }
 
@@ -140,14 +143,6 @@ impl CommittedChange {
             (None, None, None) if self.key.as_agent().is_none() => ChangeResult::Live("removed from git".to_owned()),
             (None, None, None) => ChangeResult::Live("removed".to_owned()),
             _ if later.is_hidden => ChangeResult::Pending("waiting for Serin to remove its patch".to_owned()),
-            (Some(_), Some(status), _) if later.verdict_on_stable().is_some() => {
-                let has_failed_pass = status.has_reason(Reason::ReconcileFailed);
-                if has_failed_pass {
-                    ChangeResult::Pending(status.message.clone())
-                } else {
-                    ChangeResult::Live(LIVE.to_owned())
-                }
-            }
             (Some(manifest), Some(status), _) => result_of_agent(manifest, status, &parts),
             (Some(_), None, _) if self.key.as_agent().is_some() => ChangeResult::Pending("being created".to_owned()),
             (Some(_), None, _) => ChangeResult::Live("applied".to_owned()),

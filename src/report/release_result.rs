@@ -143,6 +143,11 @@ pub(crate) fn recent_commits(agent: &Object) -> Vec<CommitDetails> {
     StatusDetails::read(agent).release.map(|release| release.commits).unwrap_or_default()
 }
 
+/// Whether the only known commit is older than the `agent`, and is not confirmed.
+pub(crate) fn has_only_unconfirmed_commit(agent: &Object) -> bool {
+    matches!(recent_commits(agent)[..], [CommitDetails { progress: CommitProgress::Pending { .. }, .. }])
+}
+
 /// Whether the status of an `agent` is older than its last retry. An annotation does not change
 /// the generation, so `observedGeneration` cannot tell.
 fn has_unobserved_retry(agent: &Object) -> bool {

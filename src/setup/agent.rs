@@ -39,6 +39,10 @@ pub(crate) const CANARY_PURPOSE: &str =
     "rolls out each edit of the pods of this Deployment, and of their ConfigMaps, in steps";
 pub(crate) const IN_PLACE_PURPOSE: &str = "tests this app after each release. Users get each release first";
 
+/// When the comment on the analysis says that it runs.
+pub(crate) const CANARY_STEP: &str = "before the new version receives traffic";
+pub(crate) const IN_PLACE_STEP: &str = "while users get the new version";
+
 /// How many pods the steps of an autoscaled agent assume.
 pub(crate) const SCALED_PODS: u32 = 4;
 
@@ -72,10 +76,10 @@ impl RolloutPace {
         let analysis = format!("analysis: {{ templateName: {analysis} }}");
         let mut steps = Vec::new();
         match self {
-            Self::InPlace => steps.push(format!("{analysis} # while users get the new version")),
+            Self::InPlace => steps.push(format!("{analysis} # {IN_PLACE_STEP}")),
             Self::Canary { share, .. } => {
                 steps.push("setWeight: 0".to_owned());
-                steps.push(format!("{analysis} # before the new version receives traffic"));
+                steps.push(format!("{analysis} # {CANARY_STEP}"));
                 if let Some(weight) = share {
                     steps.push(format!("setWeight: {weight}"));
                     steps.push(quality_gate.pause().to_owned());

@@ -31,9 +31,18 @@ impl ToolStatus<'_> {
         if self.0.is_of(&super::application_kind()) { self.is_automated() } else { !self.is_suspended() }
     }
 
+    /// Whether each commit reaches it. An artifact has only those that a pipeline publishes.
+    pub(crate) fn reads_git(self) -> bool {
+        if self.is_helm_release() {
+            self.0.text("/spec/chart/spec/sourceRef/kind") == Some("GitRepository")
+        } else {
+            self.0.text("/spec/sourceRef/kind").is_none_or(|kind| kind == "GitRepository")
+        }
+    }
+
     /// Whether a commit can change its objects only through its own spec.
     pub(crate) fn reads_only_spec(self) -> bool {
-        let has_chart_in_git = self.0.text("/spec/chart/spec/sourceRef/kind") == Some("GitRepository");
+        let has_chart_in_git = self.is_helm_release() && self.reads_git();
         self.deploys_only_charts() && !has_chart_in_git && self.values_sources().is_empty()
     }
 }

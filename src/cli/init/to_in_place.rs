@@ -10,7 +10,7 @@ use crate::api::workload::{RolloutMode, followed_deployment};
 use crate::cli::exit::Failure;
 use crate::ids::AgentKey;
 use crate::object::{Kind, Object, ObjectKey, items};
-use crate::setup::agent::{CANARY_PURPOSE, IN_PLACE_PURPOSE};
+use crate::setup::agent::{CANARY_PURPOSE, CANARY_STEP, IN_PLACE_PURPOSE, IN_PLACE_STEP};
 use crate::setup::files::{edit_object, file_with, plain_objects};
 use crate::setup::layout::{YamlFiles, directory_of};
 use crate::setup::values::{ListedSource, SerinValues};
@@ -33,7 +33,8 @@ pub(super) fn plan(
     next_steps: String,
 ) -> Result<InitPlan, Failure> {
     let mut file = edit_object(yaml, &ObjectKey::agent(&agent), without_canaries)?;
-    file.text = String::from_utf8_lossy(&file.text).replacen(CANARY_PURPOSE, IN_PLACE_PURPOSE, 1).into_bytes();
+    let text = String::from_utf8_lossy(&file.text).replacen(CANARY_PURPOSE, IN_PLACE_PURPOSE, 1);
+    file.text = text.replacen(CANARY_STEP, IN_PLACE_STEP, 1).into_bytes();
     let agents = plain_objects(yaml, &agent.namespace).into_iter().filter(|object| object.is_of(&Kind::AGENT_RUNTIME));
     if agents.count() == 1 && values.has_one_source() {
         values.deny_workloads();
@@ -67,4 +68,5 @@ fn without_canaries(agent: &mut Object) {
     if agent.at("/metadata/annotations") == Some(&json!({})) {
         agent.set(&["metadata", "annotations"], Value::Null);
     }
+    agent.remove_nulls();
 }

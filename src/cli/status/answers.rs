@@ -26,10 +26,9 @@ pub(super) fn commands(agent: &Object, status: &AgentStatus, source: Option<&Sou
 fn retest(agent: &Object, status: &AgentStatus, rejected: &RejectedCandidate) -> Vec<String> {
     let Some(step) = failed_step(agent, rejected) else { return Vec::new() };
     let namespace = agent.namespace();
-    let mut eval = format!("serin eval {namespace}/{}", step.template);
-    for (name, value) in &step.arguments {
-        eval += &format!(" --arg {}", shell_word(&format!("{name}={value}")));
-    }
+    let argument = |(name, value)| format!(" --arg {}", shell_word(&format!("{name}={value}")));
+    let eval =
+        format!("serin eval {namespace}/{}{}", step.template, String::from_iter(step.arguments.iter().map(argument)));
     let is_deployed = status.deploy_record().is_some_and(|record| record.digest() == Some(&rejected.candidate.digest));
     let Some(workload) = followed_deployment(agent).filter(|_| is_deployed) else {
         return vec![format!("not stored; to see them, run the rejected version, and then: {eval} --url URL")];

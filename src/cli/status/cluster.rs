@@ -1,11 +1,13 @@
 //! The agents in the cluster.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures::future::try_join_all;
 
+use crate::api::deploy_tool::{ProblemState, ToolStatus, VersionParts};
 use crate::api::names::TRACK_LABEL;
-use crate::api::workload::workload_kind;
+use crate::api::workload::{followed_deployment, workload_kind};
 use crate::chain::Chain;
 use crate::cli::common::connect::{cluster_failure, connection, with_cluster_timeout};
 use crate::cli::common::daemons::SerinStates;
@@ -18,6 +20,7 @@ use crate::cluster::{Cluster, ClusterError, ClusterReader as _};
 use crate::ids::AgentKey;
 use crate::measure::open_connections;
 use crate::object::{Kind, Object, ObjectKey};
+use crate::reconcile::follow::live::applier_of;
 use crate::report::view::{AgentView, agent_views};
 use crate::report::{AgentPods, restarted_pods};
 use crate::rollout::RouterKind;
@@ -113,6 +116,9 @@ impl LiveAgents {
         let agent = agent.expect("it is live or missing");
         let mut view = AgentView::of_cluster(agent, &objects, now);
         view.add_failure(serin.problem_of(selected));
+        if view.status.deploy_record().is_some_and(|record| record.delivery.problem.is_none()) {
+            warnings.extend(error_of_tool(cluster, agent).await);
+        }
         view.answers = answers::commands(agent, &view.status, serin.source_of(agent));
         if view.pods.is_some_and(|pods| pods.total().ready < pods.total().wanted) {
             let label = (workload_kind(agent).pod_label(), agent.name());
@@ -123,6 +129,16 @@ impl LiveAgents {
         }
         Ok(Self { shown: Shown::Agent(Box::new(view)), warnings, restarts: Vec::new() })
     }
+}
+
+/// The agent does not show an error that a commit outside of its `revertPaths` has caused.
+async fn error_of_tool(cluster: &dyn Cluster, agent: &Object) -> Option<String> {
+    let key = followed_deployment(agent)?;
+    let workload = cluster.get(&key).await.ok()??;
+    let tool = applier_of(cluster, &workload, &[]).await?;
+    let parts = VersionParts { deployment: key, config_maps: BTreeSet::new(), has_hook: false };
+    let error = ToolStatus(&tool).position(&parts).error.filter(|error| error.state == ProblemState::Failed)?;
+    Some(format!("{} has failed to deploy ({}); `kubectl describe` shows its error", tool.key(), error.reason))
 }
 
 /// Adds the open connections of each version, if the user may read the metrics of its pods.

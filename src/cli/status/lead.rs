@@ -11,6 +11,7 @@ use crate::report::times::moment;
 use crate::report::view::AgentView;
 use crate::rollout::PhaseName;
 use crate::rollout::state::candidates::RejectedCandidate;
+use crate::rollout::state::delivery::ChangeState;
 use crate::rollout::state::followed::DeployRecord;
 use crate::rollout::status::details::RevertState;
 use crate::text::{counted, without_controls};
@@ -84,7 +85,16 @@ fn after_rejection(status: &AgentStatus, rejected: &RejectedCandidate) -> Vec<St
     if status.deploy_record().is_some_and(DeployRecord::is_reverted) {
         steps.push("run git pull, and deploy the revert commit unless your tool does".to_owned());
     } else if !status.mode().pushes_reverts() && matches!(status.details.revert, Some(RevertState::Blocked { .. })) {
-        steps.push("to go back, merge or commit the revert, and deploy it".to_owned());
+        let outside = status.deploy_record().and_then(|record| record.delivery.other_commits.first());
+        steps.push(
+            match outside.filter(|other| other.state == ChangeState::Deployed && rejected.candidate.commit.is_none()) {
+                Some(other) => format!(
+                    "to go back, undo the change that has come with commit {}, and deploy that",
+                    other.commit.short()
+                ),
+                None => "to go back, merge or commit the revert, and deploy it".to_owned(),
+            },
+        );
     }
     let has_failed = matches!(rejected.reason, RollbackReason::AnalysisFailed | RollbackReason::PodUnhealthy);
     let explanation = rejected.explanation.as_ref().filter(|_| has_failed);

@@ -10,13 +10,14 @@ use crate::api::workload::{followed_deployment, revert_paths};
 use crate::git::{Repository, RepositoryError};
 use crate::ids::{AgentKey, CommitSha, TreePath};
 use crate::manifest::load::load_file;
-use crate::manifest::{Desired, Diagnostic, assemble};
+use crate::manifest::{Desired, Diagnostic, POLICY_FILE, assemble};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::follow::history::RevertPaths;
 use crate::reconcile::sources::manifest_history::read_manifest;
 use crate::reconcile::sources::{LoadedCommit, Source};
 use crate::report::applied::SourceRecord;
 use crate::report::commit_result::CommittedChange;
+use crate::rollout::input::freeze::FREEZE_FILE;
 use crate::settings::SourceOptions;
 
 /// How many commits stay loaded.
@@ -135,12 +136,24 @@ impl ManifestReader {
         Ok(differs.then_some(last.commit))
     }
 
-    /// The files with the manifests that Serin applies at a `commit`.
-    pub(super) async fn own_files(&mut self, commit: &CommitSha) -> Result<BTreeSet<TreePath>, RepositoryError> {
+    /// The files and directories that only Serin reads at a `commit`.
+    pub(super) async fn own_paths(
+        &mut self,
+        commit: &CommitSha,
+        followed: &BTreeMap<AgentKey, Vec<TreePath>>,
+    ) -> Result<Vec<TreePath>, RepositoryError> {
+        let root = self.source.options.root.clone();
+        let has_app = root.as_str().is_empty() || followed.values().flatten().any(|path| path.overlaps(&root));
+        let mut paths = vec![TreePath::new(FREEZE_FILE), TreePath::new(POLICY_FILE)];
+        if !has_app {
+            paths.push(root);
+            return Ok(paths);
+        }
         let loaded = self.load(commit).await?;
         let invalid =
             loaded.desired.diagnostics.iter().filter(|it| it.is_error() && !it.is_foreign()).map(|it| &it.file);
-        Ok(loaded.desired.objects.values().map(|manifest| &manifest.file).chain(invalid).cloned().collect())
+        paths.extend(loaded.desired.objects.values().map(|manifest| &manifest.file).chain(invalid).cloned());
+        Ok(paths)
     }
 
     /// Whether a `later` commit has none of the `awaited` changes to the `revertPaths` of an agent.

@@ -4,32 +4,23 @@
 //! command identifies the release itself, and accepts only a condition that names it. With
 //! `--commit`, the status also has to say that this release has the commit.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::awaited::AwaitedCommits;
 use super::named_commit::{NamedCommit, unfetched_commit_note};
-use super::other_files::FileReach;
+use super::poller::{LiveRelease, VerdictPoller, read, read_states};
 use super::siblings::unobserved_sibling;
-use super::tool_sync::{ArrivalReader, CommitArrival};
 use super::{WaitArgs, not_found};
 use crate::api::conditions::{ConditionType, Reason};
-use crate::api::workload::{TESTED_KINDS, checks_release, followed_deployment};
-use crate::cli::common::connect::{cluster_failure, with_cluster_timeout};
-use crate::cli::common::daemons::SerinStates;
+use crate::api::workload::{checks_release, followed_deployment};
 use crate::cli::common::selection::Selection;
 use crate::cli::common::switched_agent::SwitchedAgent;
 use crate::cli::exit::{ExitStatus, Failure, usage};
 use crate::cli::output::{print_note, print_result};
-use crate::ids::BranchName;
-use crate::object::{Object, ObjectKey};
-use crate::reconcile::follow::live::release_id;
-use crate::report::release_result::{AwaitedRelease, ReleaseWait, UNOBSERVED, last_commit_note, recent_commits};
+use crate::object::Object;
+use crate::report::release_result::{AwaitedRelease, UNOBSERVED, last_commit_note};
 use crate::report::wait::ChangeResult;
-use crate::rollout::input::deployed::ReleaseId;
-use crate::rollout::status::details::REPORTING_TIME;
 use crate::settings::{Environment, GivenSettings};
 use crate::text::one_line;
 
@@ -54,17 +45,8 @@ pub(super) fn run(
     let commit = revision.map(|revision| NamedCommit::find(revision, &environment.current_dir)).transpose()?;
     SwitchedAgent::run(&selection, (given, environment), async |agent| {
         let mut seen = read(&agent).await?;
-        let wait = ReleaseWait::new(awaited_release(&agent, &seen, args, commit.as_ref())?);
-        let mut poller = VerdictPoller {
-            agent: &agent,
-            wait,
-            commit: commit.as_ref(),
-            change: None,
-            later: None,
-            branch: None,
-            note: None,
-            trusts_at: started,
-        };
+        let awaited = awaited_release(&agent, &seen, args, commit.as_ref())?;
+        let mut poller = VerdictPoller::new(&agent, awaited, commit.as_ref());
         let mut unfetched = commit.as_ref();
         if seen.agent.as_deref().is_some_and(|live| may_hide_change(live, commit.as_ref())) {
             poller.distrust_status();
@@ -96,7 +78,7 @@ pub(super) fn run(
                     && let Some(sibling) = unobserved_sibling(&agent, live).await
                 {
                     result = ChangeResult::Pending(format!("waiting for Serin to observe the change of {sibling}"));
-                } else if Instant::now() < poller.trusts_at && !is_timed_out {
+                } else if !poller.trusts_status() && !is_timed_out {
                     result = ChangeResult::Pending(UNOBSERVED.to_owned());
                 }
             }
@@ -128,7 +110,8 @@ pub(super) fn run(
                 }
                 let of_live =
                     |live| unfetched_commit_note(&environment.current_dir, live).or_else(|| last_commit_note(live));
-                if let Some(note) = if commit.is_some() { poller.note } else { seen.agent.as_deref().and_then(of_live) }
+                if let Some(note) =
+                    if commit.is_some() { poller.note() } else { seen.agent.as_deref().and_then(of_live) }
                 {
                     print_note(&format!("note: {}", one_line(&note)));
                 }
@@ -144,139 +127,6 @@ pub(super) fn run(
             seen = result.unwrap_or(seen);
         }
     })
-}
-
-/// Finds the release that `--commit` stands for, and its result.
-struct VerdictPoller<'a> {
-    agent: &'a SwitchedAgent,
-    wait: ReleaseWait,
-    /// `None`: the wait has found its release.
-    commit: Option<&'a NamedCommit>,
-    /// See [`NamedCommit::last_change`]. Only the agent has the `revertPaths`.
-    change: Option<String>,
-    /// See [`NamedCommit::later_commits`].
-    later: Option<(AwaitedCommits, FileReach)>,
-    /// The branch that Serin follows.
-    branch: Option<BranchName>,
-    /// What the result may lack.
-    note: Option<String>,
-    /// Until then, a verdict can be from before a change that does not show in the release.
-    trusts_at: Instant,
-}
-
-impl VerdictPoller<'_> {
-    fn distrust_status(&mut self) {
-        self.trusts_at = Instant::now() + REPORTING_TIME.unsigned_abs();
-    }
-
-    /// Whether Serin lacks a change of its manifests in the `commit`. Its verdict would be that on
-    /// the earlier ones.
-    async fn awaits_fetch(&mut self, commit: &NamedCommit, live: &Object, selection: &Selection) -> bool {
-        let serin = read_states(self.agent, selection).await;
-        let Some(source) = serin.source_of(live) else {
-            if commit.changes_manifests() {
-                self.note =
-                    Some(format!("cannot check whether Serin has applied the manifests of commit {:.7}", commit.hash));
-            }
-            return false;
-        };
-        self.branch.clone_from(&source.branch);
-        let fetched = source.commit.as_ref().filter(|_| source.branch.is_some());
-        let is_behind = fetched.is_some_and(|fetched| commit.changes_manifests_since(fetched.as_str()));
-        if is_behind || commit.changes_manifests() {
-            self.distrust_status();
-        }
-        is_behind
-    }
-
-    async fn result(&mut self, seen: &mut LiveRelease) -> Result<ChangeResult, Failure> {
-        let (Some(commit), Some(live)) = (self.commit, seen.agent.as_deref()) else {
-            return Ok(self.wait.result(seen.release.as_ref(), seen.agent.as_deref()));
-        };
-        let change = if let Some(change) = &self.change {
-            change
-        } else {
-            let change = commit.last_change(live)?;
-            self.later = commit.later_commits(&change)?;
-            self.wait = ReleaseWait::new(AwaitedRelease::Commit(change.clone()));
-            self.change.insert(change)
-        };
-        let result = self.wait.result(seen.release.as_ref(), Some(live));
-        let is_newest = recent_commits(live).first().is_some_and(|newest| newest.commit.as_str() == change);
-        // A later retry replaces the verdict on the change.
-        if is_newest && let Some(is_applied) = commit.has_applied_retry(change, live).filter(|_| result.is_failure()) {
-            if !is_applied {
-                return Ok(ChangeResult::Pending("waiting for Serin to fetch the retry".to_owned()));
-            }
-        } else if let Some((awaited, reach)) = self.later.as_ref().filter(|_| !self.wait.is_commit_unknown(live)) {
-            let reader = ArrivalReader { cluster: &self.agent.server, awaited, branch: self.branch.as_ref() };
-            match with_cluster_timeout(async { Ok(reader.read(live, &result).await) }).await {
-                Ok(CommitArrival::Listed(listed)) => {
-                    self.wait = ReleaseWait::new(AwaitedRelease::Commit(listed.to_string()));
-                    self.commit = None;
-                    return Ok(self.wait.result(seen.release.as_ref(), Some(live)));
-                }
-                Ok(CommitArrival::Live) if checks_release(live) => self.distrust_status(),
-                Ok(CommitArrival::Live) => {}
-                Ok(CommitArrival::Behind(behind)) => return Ok(behind),
-                Ok(CommitArrival::Unknown) => {
-                    if *reach == FileReach::Possible {
-                        self.note = Some(format!(
-                            "this is the verdict on commit {change:.7}; it is unknown whether your tool has deployed \
-                             commit {:.7}, so after it has, omit --commit",
-                            commit.hash
-                        ));
-                    }
-                    return Ok(result);
-                }
-                Err(failure) => return Ok(ChangeResult::Pending(failure.text().to_owned())),
-            }
-        } else if !self.wait.is_commit_unknown(live) || !commit.is_named_by_tool(self.agent, &seen.workload).await {
-            return Ok(result);
-        } else if checks_release(live) {
-            // A commit that changes no pod gets its check only once Serin has fetched it.
-            if commit.has_history() {
-                return Ok(result);
-            }
-            print_note(&format!(
-                "note: Serin does not list commit {:.7} yet; if it changes no pod, the verdict may be from before it",
-                commit.hash
-            ));
-            self.distrust_status();
-        }
-        // The tool has the commit, so a release that is read now has it too.
-        if let Ok(now) = read(self.agent).await
-            && let Some(release) = now.release.clone()
-        {
-            *seen = now;
-            self.wait.switch_to(release);
-            self.commit = None;
-        }
-        Ok(ChangeResult::Pending("waiting for the verdict on the live release".to_owned()))
-    }
-}
-
-/// Without the permission to read them, they are empty.
-async fn read_states(agent: &SwitchedAgent, selection: &Selection) -> SerinStates {
-    with_cluster_timeout(async { Ok(SerinStates::read(&agent.server, selection).await) }).await.unwrap_or_default()
-}
-
-struct LiveRelease {
-    workload: ObjectKey,
-    /// `None`: Deployment not found.
-    release: Option<ReleaseId>,
-    agent: Option<Arc<Object>>,
-}
-
-async fn read(agent: &SwitchedAgent) -> Result<LiveRelease, Failure> {
-    let live = agent.get(&ObjectKey::agent(&agent.key)).await?;
-    let workload = match live.as_deref().and_then(followed_deployment) {
-        Some(workload) => workload,
-        None => guess_workload(agent).await,
-    };
-    let release =
-        with_cluster_timeout(async { release_id(&agent.server, &workload).await.map_err(cluster_failure) }).await?;
-    Ok(LiveRelease { workload, release, agent: live })
 }
 
 /// Whether the caller may just have changed something that the status does not show yet: a new
@@ -303,14 +153,6 @@ impl AgentRefusal {
         }
         self.why.as_deref()
     }
-}
-
-/// The workload of an agent that does not exist yet.
-async fn guess_workload(agent: &SwitchedAgent) -> ObjectKey {
-    let [deployment, stateful_set] =
-        TESTED_KINDS.map(|kind| ObjectKey::new(kind, &agent.key.namespace, &agent.key.name));
-    let exists = async |key| matches!(agent.get(key).await, Ok(Some(_)));
-    if !exists(&deployment).await && exists(&stateful_set).await { stateful_set } else { deployment }
 }
 
 fn awaited_release(

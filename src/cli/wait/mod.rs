@@ -6,20 +6,23 @@
 //!
 //! | File | Contents |
 //! |---|---|
-//! | `replay`, `changes`, `awaited` | read the status branch, the manifests and the history |
+//! | `source`, `changes`, `awaited` | find out what the commit changes in one source |
+//! | `replay` | reads the status branch |
 //! | `revert_paths`, `other_files` | find the verdict on the files that another tool deploys |
-//! | `in_cluster`, `named_commit`, `tool_sync`, `siblings` | do the same in the cluster |
+//! | `in_cluster`, `poller`, `named_commit`, `tool_sync`, `siblings` | do the same in the cluster |
 
 mod awaited;
 mod changes;
 mod in_cluster;
 mod named_commit;
 mod other_files;
+mod poller;
 mod replay;
 mod revert_paths;
 mod siblings;
 #[cfg(test)]
 pub(crate) mod simulated;
+mod source;
 mod tool_sync;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -45,7 +48,7 @@ use crate::settings::{Environment, GivenSettings, parse_seconds, setting_flags};
 use crate::text::{one_line, some_of};
 
 use awaited::AwaitedCommits;
-use replay::{AwaitedSource, RecordPlace};
+use source::{AwaitedSource, RecordPlace};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -65,6 +68,10 @@ Exit codes: 0 all changes are live, 1 a change was rolled back or refused, or it
 /// The time between two fetches. It grows to the default interval of the status branch.
 const FIRST_POLL: Duration = Duration::from_secs(1);
 const SLOWEST_POLL: Duration = Duration::from_secs(10);
+
+/// How long the status branch needs to show a commit that a pipeline has just named. A change
+/// settles for 3 seconds, and by default the branch is written every 10.
+const ANNOTATION_TIME: Duration = Duration::from_secs(20);
 
 /// Flags of `serin wait`.
 #[derive(Clone, Debug, clap::Args)]
@@ -192,7 +199,11 @@ pub fn run(args: &WaitArgs, given: &GivenSettings, environment: &Environment) ->
                 print_result(&line)?;
             }
         }
-        if let Some((status, words)) = outcome(&results, &sources, poll.is_timed_out()) {
+        let is_early = started.elapsed() < ANNOTATION_TIME && !poll.is_timed_out();
+        let may_be_named = is_early && sources.iter().any(AwaitedSource::awaits_annotation);
+        if let Some((status, words)) = outcome(&results, &sources, poll.is_timed_out())
+            && !(status == ExitStatus::Ok && may_be_named)
+        {
             print_result(&format!("commit {} {words}", commit.short()))?;
             let unknown = BTreeSet::from_iter(sources.iter().flat_map(AwaitedSource::unknown_agents));
             if status == ExitStatus::Ok && !unknown.is_empty() {
@@ -323,7 +334,7 @@ async fn find_sources(
         for (file, record) in records.iter().filter(|(_, record)| has_commit(clone, record, &commit)) {
             let suffix = suffix.clone().unwrap_or_default();
             let place = RecordPlace { status_branch: branch.clone(), file: file.clone(), suffix };
-            let mut source = AwaitedSource::new(clone, place, record, &awaited).await?;
+            let mut source = AwaitedSource::new(place, record, &awaited).await?;
             source.skipped().await?.iter().for_each(|change| print_note(&format!("warning: {change}")));
             sources.push(source);
         }
@@ -331,6 +342,13 @@ async fn find_sources(
     if sources.is_empty() {
         let hint = "push it first; after a squash or a rebase, name the commit on the branch";
         return Err(not_found(format!("commit {} is on no branch that Serin follows", commit.short()), hint));
+    }
+    let mut claimed = Vec::new();
+    for source in &mut sources {
+        claimed.extend(source.claimed_paths().await?);
+    }
+    for source in &mut sources {
+        source.add_followed(clone, &claimed).await?;
     }
     let mut agents: Vec<_> = sources.iter().flat_map(AwaitedSource::agents).collect();
     agents.sort();
@@ -374,8 +392,11 @@ fn outcome(
     is_timed_out: bool,
 ) -> Option<(ExitStatus, &'static str)> {
     let has = |is_it: fn(&ChangeResult) -> bool| results.iter().any(|(_, result)| is_it(result));
-    if has(ChangeResult::is_failure) {
+    if has(|result| matches!(result, ChangeResult::Failed(_) | ChangeResult::Kept(_))) {
         Some((ExitStatus::Findings, "has failed (see above)"))
+    } else if has(ChangeResult::is_failure) {
+        // The commit itself may have been live for long.
+        Some((ExitStatus::Findings, "cannot pass until that is applied"))
     } else if has(|result| matches!(result, ChangeResult::Pending(_))) {
         is_timed_out.then_some((ExitStatus::TimedOut, "has no result yet, and the timeout is over"))
     } else if has(|result| *result == ChangeResult::Replaced) {

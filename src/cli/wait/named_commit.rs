@@ -5,7 +5,7 @@ use std::path::Path;
 use super::awaited::{AwaitedCommits, GitLog as _};
 use super::not_found;
 use super::other_files::FileReach;
-use crate::api::deploy_tool::{ToolRevision, ToolStatus};
+use crate::api::deploy_tool::{DeployTool, ToolRevision, ToolStatus};
 use crate::api::names::{RETRY_ANNOTATION, REVISION_ANNOTATION};
 use crate::api::workload::revert_paths;
 use crate::cli::common::clone::{UserClone, literal};
@@ -148,6 +148,14 @@ impl NamedCommit {
         };
         applied.iter().filter_map(ToolRevision::commit).any(|commit| commit.as_str().starts_with(&self.hash))
     }
+}
+
+/// Whether a tool or a pipeline may say which commit a workload has. Plain Helm does not.
+pub(super) async fn reports_commits(agent: &SwitchedAgent, key: &ObjectKey) -> bool {
+    let Ok(Some(workload)) = agent.get(key).await else { return true };
+    let is_controller =
+        matches!(DeployTool::of(&workload), Some(DeployTool::Flux(_))) || DeployTool::is_argo_cd(&workload);
+    is_controller || workload.annotation(REVISION_ANNOTATION).is_some()
 }
 
 /// Says that the clone `here` has a newer change of an `agent` than Serin has fetched.

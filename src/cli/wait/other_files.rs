@@ -6,7 +6,9 @@ use crate::blame::is_documentation;
 use crate::ids::{AgentKey, CommitSha, TreePath};
 use crate::report::applied::SyncRecord;
 use crate::report::commit_result::{LIVE, LaterState};
+use crate::report::status::AgentStatus;
 use crate::report::wait::ChangeResult;
+use crate::rollout::state::followed::DeployRecord;
 use crate::rollout::status::details::ReleaseDetails;
 
 /// Whether a tool may deploy a changed file for an agent. This guess never passes a release that
@@ -44,8 +46,11 @@ pub(super) struct AwaitedSync {
     pub(super) before: Option<SyncRecord>,
     /// Whether the tool had a problem before the commit was pushed.
     was_stuck: bool,
+    /// Whether a pipeline has named earlier commits in the annotation, and so may name this one.
+    pub(super) may_be_named: bool,
 }
 
+#[derive(Clone)]
 pub(super) enum SyncProgress {
     /// The tool has not deployed the commit yet. The text names it, and its problem.
     Behind(String),
@@ -59,6 +64,7 @@ pub(super) enum SyncProgress {
     Unknown,
 }
 
+#[derive(Clone)]
 pub(super) enum ReleaseName {
     Listed(CommitSha),
     Digest(String),
@@ -66,7 +72,14 @@ pub(super) enum ReleaseName {
 
 impl AwaitedSync {
     pub(super) fn new(agent: AgentKey, reach: FileReach) -> Self {
-        Self { agent, reach, state: SyncProgress::Behind(String::new()), before: None, was_stuck: false }
+        Self {
+            agent,
+            reach,
+            state: SyncProgress::Behind(String::new()),
+            before: None,
+            was_stuck: false,
+            may_be_named: false,
+        }
     }
 
     /// Takes note of the last record from before the commit.
@@ -85,6 +98,9 @@ impl AwaitedSync {
 
     pub(super) async fn read(&mut self, awaited: &AwaitedCommits, later: &LaterState<'_>) {
         let details = later.status.as_ref().and_then(|status| status.details.release.as_ref());
+        let record = later.status.as_ref().and_then(AgentStatus::deploy_record);
+        self.may_be_named = record.is_some_and(DeployRecord::can_confirm_commits)
+            && !later.record.tools.contains_key(&self.agent.to_string());
         if matches!(self.state, SyncProgress::Behind(_) | SyncProgress::Failed(_)) {
             let sync = later.record.tools.get(&self.agent.to_string());
             self.state = self.find_release(awaited, sync, details).await;
@@ -101,7 +117,7 @@ impl AwaitedSync {
             (Some(verdict), _) => *result = later.result_of(&verdict, Some(LIVE.to_owned())),
             (None, ChangeResult::Pending(_)) => *result = ChangeResult::Replaced,
             (None, ChangeResult::Live(_)) => {
-                *result = ChangeResult::WasLive("was live; another release has followed".to_owned())
+                *result = ChangeResult::WasLive("was live; another release has followed".to_owned());
             }
             (None, _) => {}
         }
@@ -119,23 +135,35 @@ impl AwaitedSync {
             let named = details.and_then(|details| details.find(awaited.commit.as_str()));
             return named.map_or(SyncProgress::Unknown, |entry| released(ReleaseName::Listed(entry.commit.clone())));
         };
+        // A later commit is the likelier cause of a release, or of an error.
+        let is_unlikely = self.reach == FileReach::Unlikely;
+        let of_tip = |commit: Option<&CommitSha>, release| {
+            if is_unlikely && commit != Some(&awaited.commit) { SyncProgress::Unknown } else { released(release) }
+        };
         if let Some(details) = details
             && let Some(entry) = awaited.first_deployment(details).await
         {
-            return released(ReleaseName::Listed(entry.commit.clone()));
+            return of_tip(Some(&entry.commit), ReleaseName::Listed(entry.commit.clone()));
         }
         if awaited.is_in(sync.commit.as_ref()).await {
             let is_new =
                 |digest: &&String| self.before.as_ref().is_none_or(|before| before.release.as_ref() != Some(digest));
-            let digest = sync.release.as_ref().filter(is_new);
-            return digest.map_or(SyncProgress::Unchanged, |digest| released(ReleaseName::Digest(digest.clone())));
+            return match sync.release.as_ref().filter(is_new) {
+                Some(digest) => of_tip(sync.commit.as_ref(), ReleaseName::Digest(digest.clone())),
+                None => SyncProgress::Unchanged,
+            };
         }
         match &sync.problem {
-            // Another team's broken Application must not hold a commit that is hardly meant for it.
-            Some(_) if self.was_stuck && self.reach == FileReach::Unlikely => SyncProgress::Unknown,
+            _ if sync.is_idle => SyncProgress::Unknown,
+            // Argo CD also pauses for a moment before each sync.
+            Some(problem) if is_unlikely && (self.was_stuck || problem.state != ProblemState::Paused) => {
+                SyncProgress::Unknown
+            }
             Some(problem) if problem.state == ProblemState::Failed && awaited.is_in(problem.commit.as_ref()).await => {
                 SyncProgress::Failed(problem.to_string())
             }
+            // Only a later commit may still repair it.
+            Some(_) if matches!(self.state, SyncProgress::Failed(_)) => self.state.clone(),
             Some(problem) => SyncProgress::Behind(format!("{} ({})", problem.reporter, problem.reason)),
             None => SyncProgress::Behind(sync.tool.clone()),
         }

@@ -1,16 +1,13 @@
 //! Reads the commits of a status branch in their order, from the first one that knows the awaited
 //! commit. The first result of a change counts, unless the last status has a newer verdict on it.
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use super::awaited::{AwaitedCommits, GitLog};
-use super::changes::ManifestReader;
-use super::other_files::{AwaitedSync, FileReach, SyncProgress};
-use super::revert_paths::AwaitedChange;
+use super::awaited::GitLog;
+use super::other_files::{AwaitedSync, SyncProgress};
+use super::source::{AwaitedSource, unseen};
 use crate::cli::common::connect::repository_failure;
 use crate::cli::exit::Failure;
 use crate::git::RepositoryError;
-use crate::ids::{AgentKey, BlobId, BranchName, CommitSha, TreePath};
+use crate::ids::{AgentKey, CommitSha, TreePath};
 use crate::object::ObjectKey;
 use crate::report::applied::SourceRecord;
 use crate::report::commit_result::{CommittedChange, LaterState};
@@ -20,151 +17,11 @@ use crate::report::status::AgentStatus;
 use crate::report::wait::ChangeResult;
 use crate::status_branch::{agent_directory, status_path};
 use crate::status_reader::{read_blob, read_file};
-use crate::text::some_of;
-
-/// Where a cluster publishes the record of a source.
-pub(crate) struct RecordPlace {
-    pub(crate) status_branch: BranchName,
-    pub(crate) file: TreePath,
-    /// What follows the name of an object, if there are several clusters.
-    pub(crate) suffix: String,
-}
-
-/// A source of one cluster that applies the commit.
-pub(crate) struct AwaitedSource {
-    place: RecordPlace,
-    awaited: AwaitedCommits,
-    manifests: ManifestReader,
-    /// The agents at the commit, and those that it deletes.
-    agents: Vec<AgentKey>,
-    /// Those of them that follow a workload of another tool.
-    followed: BTreeSet<AgentKey>,
-    /// The one that the user has named.
-    named: Option<AgentKey>,
-    changes: Vec<(CommittedChange, ChangeResult)>,
-    /// The agents whose `revertPaths` have changed.
-    deployed: BTreeMap<ObjectKey, AwaitedChange>,
-    /// The agents whose tools may deploy other changed files.
-    syncs: Vec<AwaitedSync>,
-    /// Whether the awaited commit is the one in the last status that was read.
-    is_latest: bool,
-    /// The files that the commit has made unreadable, and why.
-    broken: Vec<(String, ChangeResult)>,
-    /// The last commit of the status branch that was read.
-    read: Option<CommitSha>,
-    /// The histories that were read. `None`: the rollout belongs to an earlier commit.
-    histories: BTreeMap<BlobId, Option<RolloutHistory>>,
-}
 
 impl AwaitedSource {
-    pub(crate) async fn new(
-        log: &dyn GitLog,
-        place: RecordPlace,
-        record: &SourceRecord,
-        awaited: &AwaitedCommits,
-    ) -> Result<Self, Failure> {
-        let mut manifests = ManifestReader::new(awaited.repository.clone(), record);
-        let (changes, broken) =
-            manifests.changes(awaited.base.as_ref(), &awaited.commit).await.map_err(repository_failure)?;
-        let mut agents = manifests.agents(&awaited.commit).await.map_err(repository_failure)?;
-        agents.extend(changes.iter().filter_map(|change| change.key.as_agent()));
-        let mut source = Self {
-            place,
-            awaited: awaited.clone(),
-            manifests,
-            agents,
-            followed: BTreeSet::new(),
-            named: None,
-            changes: changes.into_iter().map(|change| (change, unseen())).collect(),
-            broken: broken.iter().map(|it| (it.file.to_string(), ChangeResult::not_applied(&it.to_string()))).collect(),
-            deployed: BTreeMap::new(),
-            syncs: Vec::new(),
-            read: None,
-            is_latest: false,
-            histories: BTreeMap::new(),
-        };
-        source.add_followed(log).await?;
-        Ok(source)
-    }
-
-    /// Adds the changes that other tools deploy.
-    async fn add_followed(&mut self, log: &dyn GitLog) -> Result<(), Failure> {
-        let AwaitedCommits { base: Some(base), commit, .. } = self.awaited.clone() else { return Ok(()) };
-        let followed = self.manifests.followed_agents(&commit).await.map_err(repository_failure)?;
-        let mut own_files = self.manifests.own_files(&commit).await.map_err(repository_failure)?;
-        own_files.extend(self.manifests.own_files(&base).await.map_err(repository_failure)?);
-        let reach_of = |file: &TreePath| match FileReach::of(file) {
-            _ if own_files.contains(file) => FileReach::Never,
-            reach if followed.values().flatten().any(|path| path.overlaps(file)) => reach.min(FileReach::Unlikely),
-            reach => reach,
-        };
-        let mut reach_since = BTreeMap::new();
-        for (agent, paths) in &followed {
-            let key = ObjectKey::agent(agent);
-            // A new agent starts with whatever is deployed.
-            if self.changes.iter().any(|(change, _)| change.key == key && change.before.is_none()) {
-                continue;
-            }
-            let last = self.manifests.last_change(paths, &base, &commit).await.map_err(repository_failure)?;
-            // A tool that has deployed the last change of `revertPaths` has all files up to it.
-            let since = last.clone().unwrap_or_else(|| base.clone());
-            if !reach_since.contains_key(&since) {
-                reach_since.insert(since.clone(), log.changed_files(&since, &commit)?.iter().map(reach_of).max());
-            }
-            let reach = reach_since[&since].filter(|reach| *reach > FileReach::Never);
-            self.syncs.extend(reach.map(|reach| AwaitedSync::new(agent.clone(), reach)));
-            if let Some(last) = last {
-                self.add_unchanged(key.clone()).await?;
-                self.deployed.insert(key, AwaitedChange::new(last));
-            }
-        }
-        self.followed = followed.into_keys().collect();
-        Ok(())
-    }
-
-    /// Also waits for an agent whose manifest is as before.
-    async fn add_unchanged(&mut self, key: ObjectKey) -> Result<(), Failure> {
-        if self.changes.iter().all(|(change, _)| change.key != key) {
-            let after = self.manifests.manifest(&self.awaited.commit, &key).await.map_err(repository_failure)?;
-            self.changes.push((CommittedChange { key, before: after.clone(), after }, unseen()));
-        }
-        Ok(())
-    }
-
-    pub(super) fn agents(&self) -> Vec<AgentKey> {
-        self.agents.clone()
-    }
-
-    /// Warnings about the changed objects that Serin skips.
-    pub(super) async fn skipped(&mut self) -> Result<Vec<String>, Failure> {
-        let AwaitedCommits { base, commit, .. } = &self.awaited;
-        let skipped = self.manifests.skipped_changes(base.as_ref().unwrap_or(commit), commit).await;
-        Ok(skipped.map_err(repository_failure)?.into_iter().map(|change| change + &self.place.suffix).collect())
-    }
-
-    /// Keeps the changes in a namespace. With an agent, keeps it and the objects that it may use.
-    pub(crate) async fn select(&mut self, namespace: Option<&str>, agent: Option<&AgentKey>) -> Result<(), Failure> {
-        let namespace = agent.map(|agent| agent.namespace.as_str()).or(namespace);
-        let is_meant = |key: &ObjectKey| {
-            namespace.is_none_or(|namespace| key.namespace == namespace)
-                && key.as_agent().zip(agent).is_none_or(|(it, agent)| it == *agent)
-        };
-        self.changes.retain(|(change, _)| is_meant(&change.key));
-        self.syncs.retain(|sync| is_meant(&ObjectKey::agent(&sync.agent)));
-        self.named = agent.filter(|agent| self.agents.contains(agent)).cloned();
-        if let Some(agent) = &self.named
-            && !self.changes.is_empty()
-        {
-            // A new Provider replaces its pods.
-            self.add_unchanged(ObjectKey::agent(agent)).await?;
-        }
-        Ok(())
-    }
-
-    /// Reads the new commits of the status branch. Returns each change with its name.
-    pub(crate) async fn results(&mut self, log: &dyn GitLog) -> Result<Vec<(String, ChangeResult)>, Failure> {
-        let tip = log.fetched_tip(&self.place.status_branch)?;
-        let unread = self.unread(log, &tip).await?;
+    /// Reads the new commits of the status branch, up to its `tip`.
+    pub(super) async fn replay(&mut self, log: &dyn GitLog, tip: &CommitSha) -> Result<(), Failure> {
+        let unread = self.unread(log, tip).await?;
         for at in &unread {
             let is_open = self.changes.iter().any(|(_, result)| self.may_change(result))
                 || self.syncs.iter().any(AwaitedSync::is_open);
@@ -174,82 +31,31 @@ impl AwaitedSource {
             }
         }
         if self.read.is_none() {
-            self.end_unreported_syncs(&tip).await.map_err(repository_failure)?;
+            self.read_unreported_syncs(tip).await.map_err(repository_failure)?;
         }
-        let name = |key: &ObjectKey| key.as_agent().map_or_else(|| key.to_string(), |agent| agent.to_string());
-        let mut results =
-            Vec::from_iter(self.changes.iter().map(|(change, result)| (name(&change.key), result.clone())));
-        results.extend(self.broken.clone());
-        self.add_syncs(&mut results);
-        if !results.iter().any(|(_, result)| result.is_open_or_failed()) {
-            self.add_refusals(&tip, &mut results).await.map_err(repository_failure)?;
-        }
-        Ok(results.into_iter().map(|(name, result)| (name + &self.place.suffix, result)).collect())
+        Ok(())
     }
 
-    /// Whether a tool has deployed the commit without a change of its agent.
-    pub(crate) fn has_unchanged(&self) -> bool {
-        self.syncs.iter().any(|sync| matches!(sync.state, SyncProgress::Unchanged))
-    }
-
-    /// The agents of which it is unknown whether the commit changes them.
-    pub(crate) fn unknown_agents(&self) -> impl Iterator<Item = &AgentKey> {
-        let is_unknown = |sync: &&AwaitedSync| {
-            matches!(sync.state, SyncProgress::Unknown) && (sync.reach == FileReach::Possible || sync.before.is_some())
-        };
-        self.syncs.iter().filter(is_unknown).map(|sync| &sync.agent)
-    }
-
-    fn add_syncs(&self, results: &mut Vec<(String, ChangeResult)>) {
-        let mut behind = BTreeSet::new();
-        for sync in &self.syncs {
-            match &sync.state {
-                SyncProgress::Behind(tool) => drop(behind.insert(if tool.is_empty() { "your tool" } else { tool })),
-                SyncProgress::Failed(why) => set_result(results, &sync.agent, ChangeResult::not_applied(why)),
-                SyncProgress::Released { result, .. } => set_result(results, &sync.agent, result.clone()),
-                SyncProgress::Unchanged | SyncProgress::Unknown => {}
-            }
-        }
-        if !behind.is_empty() {
-            let text = format!("waiting for {} to deploy the commit", some_of(behind));
-            let result = if self.read.is_some() { ChangeResult::Pending(text) } else { unseen() };
-            results.push(("files outside of revertPaths".to_owned(), result));
-        }
-    }
-
-    /// A pipeline can depend on the manifest of a followed agent, whichever commit has set it.
-    async fn add_refusals(
-        &mut self,
-        tip: &CommitSha,
-        results: &mut Vec<(String, ChangeResult)>,
-    ) -> Result<(), RepositoryError> {
+    /// Serin need not have applied the commit if no tool reports it.
+    async fn read_unreported_syncs(&mut self, tip: &CommitSha) -> Result<(), RepositoryError> {
         let Some(record) = self.record_at(tip).await? else { return Ok(()) };
-        for agent in &self.followed {
-            let is_meant =
-                self.named.as_ref() == Some(agent) || results.iter().any(|(name, _)| *name == agent.to_string());
-            if !is_meant {
-                continue;
-            }
-            let status: Option<AgentStatus> = read_file(self.manifests.repository(), tip, &status_path(agent)).await?;
-            if let Some(refusal) = ChangeResult::of_refusal(&record, agent, status.as_ref()) {
-                set_result(results, agent, refusal);
+        for index in 0..self.syncs.len() {
+            if !record.tools.contains_key(&self.syncs[index].agent.to_string()) {
+                self.read_sync(index, tip, &record).await?;
             }
         }
         Ok(())
     }
 
-    /// Serin need not have applied the commit to show that no tool will report it.
-    async fn end_unreported_syncs(&mut self, tip: &CommitSha) -> Result<(), RepositoryError> {
-        let record = self.record_at(tip).await?;
-        for sync in &mut self.syncs {
-            if record.as_ref().is_none_or(|record| !record.tools.contains_key(&sync.agent.to_string())) {
-                sync.state = SyncProgress::Unknown;
-            }
-        }
+    async fn read_sync(&mut self, index: usize, at: &CommitSha, record: &SourceRecord) -> Result<(), RepositoryError> {
+        let sync = &mut self.syncs[index];
+        let status = read_file(self.manifests.repository(), at, &status_path(&sync.agent)).await?;
+        let later = LaterState { record, manifest: None, is_hidden: false, status, rollouts: Vec::new() };
+        sync.read(&self.awaited, &later).await;
         Ok(())
     }
 
-    async fn record_at(&self, at: &CommitSha) -> Result<Option<SourceRecord>, RepositoryError> {
+    pub(super) async fn record_at(&self, at: &CommitSha) -> Result<Option<SourceRecord>, RepositoryError> {
         read_file(self.manifests.repository(), at, &self.place.file).await
     }
 
@@ -289,16 +95,21 @@ impl AwaitedSource {
         };
         for index in 0..self.changes.len() {
             let (change, result) = self.changes[index].clone();
-            let is_open = self.may_change(&result);
             let is_deployed = self.deployed.contains_key(&change.key);
-            if !is_open && !(is_last && is_deployed) {
+            let may_change = self.may_change(&result) || is_last && is_deployed;
+            if !may_change {
                 continue;
             }
             let later = self.later_state(at, &record, applied, &change.key).await?;
             let release = later.status.as_ref().and_then(|status| status.details.release.as_ref());
             let with_verdict = release.filter(|release| release.verdict.is_some() && later.manifest.is_some());
             let found = match (self.deployed.get_mut(&change.key), with_verdict) {
-                (Some(deployed), Some(release)) => deployed.result(&self.awaited, release, &later).await,
+                (Some(deployed), Some(release)) => {
+                    if !matches!(result, ChangeResult::Pending(_) | ChangeResult::NotApplied(_)) {
+                        deployed.fix_commit();
+                    }
+                    deployed.result(&self.awaited, release, &later).await
+                }
                 (Some(_), None) => self.result_without_verdict(&change, &result, &later).await?,
                 (None, _) => Some(change.result(&later)),
             };
@@ -312,10 +123,7 @@ impl AwaitedSource {
         for index in 0..self.syncs.len() {
             let sync = &self.syncs[index];
             if sync.is_open() || is_last && !matches!(sync.state, SyncProgress::Unchanged) {
-                let status = read_file(self.manifests.repository(), at, &status_path(&sync.agent)).await?;
-                let later =
-                    LaterState { record: &record, manifest: None, is_hidden: false, status, rollouts: Vec::new() };
-                self.syncs[index].read(&self.awaited, &later).await;
+                self.read_sync(index, at, &record).await?;
             }
         }
         Ok(())
@@ -349,7 +157,8 @@ impl AwaitedSource {
     ) -> Result<Option<ChangeResult>, RepositoryError> {
         let awaited = &self.awaited;
         let commit = &self.deployed[&change.key].commit;
-        if !self.may_change(before) && !(before.is_failure() && later.outdates(before, commit)) {
+        let is_open = self.may_change(before) || before.is_failure() && later.outdates(before, commit);
+        if !is_open {
             return Ok(None);
         }
         let Some(record) = later.status.as_ref().and_then(AgentStatus::deploy_record) else {
@@ -433,17 +242,4 @@ impl AwaitedSource {
         found.sort_by_key(|history| history.started_at);
         Ok(found)
     }
-}
-
-/// Gives an `agent` a `result`, unless it has one that fails or holds the wait.
-fn set_result(results: &mut Vec<(String, ChangeResult)>, agent: &AgentKey, result: ChangeResult) {
-    match results.iter_mut().find(|(name, _)| *name == agent.to_string()) {
-        Some((_, known)) if known.is_failure() || known.is_open_or_failed() && !result.is_failure() => {}
-        Some((_, known)) => *known = result,
-        None => results.push((agent.to_string(), result)),
-    }
-}
-
-fn unseen() -> ChangeResult {
-    ChangeResult::Pending("waiting for Serin to apply the commit".to_owned())
 }

@@ -26,6 +26,11 @@ impl AwaitedChange {
         Self { commit, is_listed: false, promotion: None }
     }
 
+    /// Accepts no later commit in its place. An earlier release of Serin has given it a result.
+    pub(super) fn fix_commit(&mut self) {
+        self.is_listed = true;
+    }
+
     /// `None`: the status no longer lists the commit, so the earlier result stays.
     pub(super) async fn result(
         &mut self,

@@ -7,7 +7,8 @@ use futures::executor::block_on;
 use futures::stream::BoxStream;
 
 use super::awaited::{AwaitedCommits, GitLog};
-use super::replay::{AwaitedSource, RecordPlace};
+use super::other_files::FileReach;
+use super::source::{AwaitedSource, RecordPlace};
 use super::tool_sync::{ArrivalReader, CommitArrival};
 use crate::api::workload::followed_deployment;
 use crate::cli::exit::{ExitStatus, Failure};
@@ -114,7 +115,8 @@ pub(crate) fn wait_in_git(
             None => None,
         };
         let Some(record) = record else { return GitWait { status: None, output: String::new(), is_unknown: false } };
-        let mut source = AwaitedSource::new(&log, place, &record, &awaited).await.unwrap();
+        let mut source = AwaitedSource::new(place, &record, &awaited).await.unwrap();
+        source.add_followed(&log, &[]).await.unwrap();
         source.select(None, Some(agent)).await.unwrap();
         let results = source.results(&log).await.unwrap();
         let is_unknown = source.unknown_agents().next().is_some();
@@ -141,7 +143,13 @@ pub(crate) fn wait_in_cluster(
         return Some(earlier);
     }
     let awaited = awaited(simulation, Some(change), commit);
-    let reader = ArrivalReader { cluster: &cluster, awaited: &awaited, branch: Some(&simulation.branch) };
+    let reader = ArrivalReader {
+        cluster: &cluster,
+        awaited: &awaited,
+        branch: Some(&simulation.branch),
+        reach: FileReach::Possible,
+        was_behind: false,
+    };
     match block_on(reader.read(&live, &earlier)) {
         CommitArrival::Listed(commit) => Some(result_of(AwaitedRelease::Commit(commit.to_string()))),
         CommitArrival::Live => Some(result_of(AwaitedRelease::Live(release.clone().unwrap()))),

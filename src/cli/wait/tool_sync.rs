@@ -1,7 +1,8 @@
 //! For `serin wait --in-cluster`: finds the release that has a commit outside of `revertPaths`.
 
 use super::awaited::AwaitedCommits;
-use crate::api::deploy_tool::{ErrorScope, ProblemState};
+use super::other_files::FileReach;
+use crate::api::deploy_tool::ProblemState;
 use crate::api::workload::followed_deployment;
 use crate::cluster::ClusterReader;
 use crate::ids::{BranchName, CommitSha};
@@ -26,6 +27,9 @@ pub(super) struct ArrivalReader<'a> {
     pub(super) awaited: &'a AwaitedCommits,
     /// The branch that Serin follows, if the user may read that.
     pub(super) branch: Option<&'a BranchName>,
+    pub(super) reach: FileReach,
+    /// Whether this wait has seen the tool without the commit.
+    pub(super) was_behind: bool,
 }
 
 impl ArrivalReader<'_> {
@@ -52,34 +56,28 @@ impl ArrivalReader<'_> {
             }
         };
         match awaited.first_deployment(&release).await {
-            // That can be the revert of a release that had both commits.
-            Some(entry) if earlier.is_failure() && release.commits.contains(entry) => CommitArrival::Unknown,
+            // The tool may have deployed the commit by itself, long before that later one.
+            Some(_) if self.reach == FileReach::Unlikely => CommitArrival::Unknown,
+            Some(entry) if release.commits.contains(entry) && !self.was_behind => CommitArrival::Unknown,
             Some(entry) => CommitArrival::Listed(entry.commit.clone()),
             None if sync.is_complete && awaited.is_in(sync.commit.as_ref()).await => CommitArrival::Live,
             // The commit may be the fix for a failure, but nothing says that anybody will sync it.
             None if earlier.is_failure() && !sync.follows_branch => CommitArrival::Unknown,
-            None => CommitArrival::Behind(self.result_while_behind(&sync).await),
+            None => CommitArrival::Behind(result_while_behind(&reader, &sync).await),
         }
     }
+}
 
-    async fn result_while_behind(&self, sync: &ToolSync) -> ChangeResult {
-        let AwaitedCommits { repository, commit, .. } = self.awaited;
-        let waiting = format!("waiting for your tool to deploy commit {}", commit.short());
-        let Some(error) = &sync.error else { return ChangeResult::Pending(waiting) };
-        let is_of_commit = match error.scope {
-            ErrorScope::Attempt | ErrorScope::Check => self.awaited.is_in(sync.commit.as_ref()).await,
-            // An error from before the commit is about an earlier one.
-            ErrorScope::Latest { since } => {
-                let committed = repository.commit_info(commit).await.ok().flatten();
-                since.zip(committed).is_some_and(|(since, committed)| since >= committed.at)
-            }
-        };
-        let ToolSync { tool, .. } = sync;
-        if is_of_commit && error.state == ProblemState::Failed {
-            let what = format!("{tool} has failed to deploy commit {} ({})", commit.short(), error.reason);
+async fn result_while_behind(reader: &SyncReader<'_>, sync: &ToolSync) -> ChangeResult {
+    let commit = reader.reference.short();
+    let tool = &sync.tool;
+    let waiting = format!("waiting for your tool to deploy commit {commit}");
+    match &sync.error {
+        None => ChangeResult::Pending(waiting),
+        Some(error) if error.state == ProblemState::Failed && reader.has_error_of_reference(sync).await => {
+            let what = format!("{tool} has failed to deploy commit {commit} ({})", error.reason);
             ChangeResult::not_applied(&format!("{what}; `kubectl describe` shows its error"))
-        } else {
-            ChangeResult::Pending(format!("{waiting}: {tool} reports {}", error.reason))
         }
+        Some(error) => ChangeResult::Pending(format!("{waiting}: {tool} reports {}", error.reason)),
     }
 }

@@ -15,7 +15,7 @@ pub(super) fn updated(seen: &FollowInput<'_>, record: &DeployRecord) -> Vec<Trac
         end_previous_version(&mut log, seen, record);
         mark_redeployed(&mut log, record);
         if seen.tool.independent.is_empty() {
-            mark_deployed(&mut log, record);
+            mark_deployed(&mut log, seen, record);
         } else {
             // Another tool has brought this version, so earlier commits may still be missing.
             for change in log.iter_mut().filter(|change| record.is_made_by(&change.commit)) {
@@ -80,7 +80,8 @@ fn mark_redeployed(log: &mut [TrackedChange], record: &DeployRecord) {
 
 /// The tool can skip a commit, and deploy it as a part of a later one. A return to stable says
 /// nothing about the commits before the revert, because the tool may have rolled back by itself.
-fn mark_deployed(log: &mut [TrackedChange], record: &DeployRecord) {
+fn mark_deployed(log: &mut [TrackedChange], seen: &FollowInput<'_>, record: &DeployRecord) {
+    let is_stable = seen.is_stable(record);
     let mut later = Vec::new();
     let mut is_included = false;
     for change in log.iter_mut().skip_while(|change| !record.is_deployed(&change.commit)) {
@@ -88,7 +89,8 @@ fn mark_deployed(log: &mut [TrackedChange], record: &DeployRecord) {
         let has_arrived = is_included && change.is_undeployed() && !record.changes.overtaken.contains(&change.commit);
         let is_overwritten = matches!(&change.state, ChangeState::Overwritten { by } if later.contains(by));
         // Plain Helm does not confirm the commit with which an app joins.
-        let is_of_stable = record.stable.origin.as_ref() == Some(&change.commit) && !record.is_deployed(&change.commit);
+        let is_live = record.is_made_by(&change.commit) || is_stable && record.is_deployed(&change.commit);
+        let is_of_stable = record.stable.origin.as_ref() == Some(&change.commit) && !is_live;
         if has_arrived && is_of_stable {
             change.state = ChangeState::Released;
         } else if record.is_made_by(&change.commit) || has_arrived && !is_overwritten {

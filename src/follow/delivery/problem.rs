@@ -14,7 +14,7 @@ use crate::rollout::state::followed::DeployRecord;
 const CONFIRMATION: SignedDuration = SignedDuration::from_secs(10);
 
 /// How long a tool may need to fetch a commit. Argo CD polls and caches for three minutes each.
-pub(crate) const FETCH_TIME: SignedDuration = SignedDuration::from_mins(6);
+const FETCH_TIME: SignedDuration = SignedDuration::from_mins(6);
 
 /// How much earlier than Serin a tool may have seen a commit.
 const HEAD_START: SignedDuration = SignedDuration::from_mins(2);

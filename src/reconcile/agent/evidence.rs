@@ -58,9 +58,7 @@ impl Controller {
         self.reference_index.add(waiting, [&runtime, &rollout].into_iter().cloned().map(Referent::Object));
         let get = async |key| self.get(&key).await.map_err(|error| error.to_string());
         let live = get(runtime).await?.ok_or("agent not found")?;
-        let state = RolloutState::read(&live, get(rollout).await?.as_deref());
-        let phase = state.phase_name();
-        Ok(state.into_earlier_stage(phase))
+        Ok(RolloutState::read(&live, get(rollout).await?.as_deref()))
     }
 
     async fn state_on_branch(
@@ -81,8 +79,7 @@ impl Controller {
         drop(known);
         let read = async {
             let status = read_status(source, &tip?, agent).await.map_err(|error| error.to_string())?;
-            let status = status.ok_or_else(|| format!("agent not found on branch {branch}"))?;
-            Ok(status.state.unwrap_or_default().into_earlier_stage(status.phase))
+            Ok(*status.ok_or_else(|| format!("agent not found on branch {branch}"))?.state.unwrap_or_default())
         };
         (read.await, again_at)
     }

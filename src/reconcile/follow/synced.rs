@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use super::live::{config_maps_of, foreign, read_applier};
-use crate::api::deploy_tool::{ToolError, ToolRevision, ToolStatus, VersionParts};
+use crate::api::deploy_tool::{ErrorScope, ToolError, ToolRevision, ToolStatus, VersionParts};
 use crate::cluster::{ClusterError, ClusterReader};
 use crate::git::Repository;
 use crate::ids::{BranchName, CommitSha};
@@ -43,7 +43,9 @@ impl SyncReader<'_> {
         let Some(release) = read_applier(self.cluster, &live, self.namespaces).await? else { return Ok(None) };
         let release = ToolStatus(&release);
         let parts = VersionParts { deployment: workload.clone(), config_maps: config_maps_of(&live), has_hook: false };
-        let own = self.of_tool(release, &parts).await;
+        let mut own = self.of_tool(release, &parts).await;
+        // The version of a packaged chart can name the commit that it was built from.
+        own.commit.take_if(|_| release.reads_only_spec());
         if own.commit.is_none() && !release.reads_only_spec() {
             return Ok(Some(own));
         }
@@ -63,6 +65,19 @@ impl SyncReader<'_> {
         Ok(Some(ToolSync { commit, is_complete, follows_branch, ..behind }))
     }
 
+    /// Whether the error of a `sync` is known to be about the reference commit, or a later one.
+    pub(crate) async fn has_error_of_reference(&self, sync: &ToolSync) -> bool {
+        match (sync.error.as_ref().map(|error| error.scope), &sync.commit) {
+            // An error from before the commit is about an earlier one.
+            (Some(ErrorScope::Latest { since: Some(since) }), _) => {
+                let committed = self.repository.commit_info(self.reference).await.ok().flatten();
+                committed.is_some_and(|committed| since >= committed.at)
+            }
+            (Some(ErrorScope::Attempt), Some(attempted)) => self.contains(attempted, self.reference).await,
+            _ => false,
+        }
+    }
+
     async fn of_tool(&self, tool: ToolStatus<'_>, parts: &VersionParts) -> ToolSync {
         let position = tool.position(parts);
         // Another source of an Application can be pinned to an earlier commit.
@@ -74,7 +89,7 @@ impl SyncReader<'_> {
                 Some(_) | None => newest = Some(commit),
             }
         }
-        let has_branch = self.branch.is_none_or(|branch| tool.may_follow(branch.as_str()));
+        let has_branch = self.branch.is_none_or(|branch| tool.may_follow(branch.as_str()) && tool.reads_git());
         ToolSync {
             tool: tool.0.key().to_string(),
             commit: newest,

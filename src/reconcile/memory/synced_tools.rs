@@ -29,8 +29,10 @@ pub(crate) struct PolledTool {
     pub(crate) record: SyncRecord,
     /// A commit that the tool has deployed, and that the status may not show yet.
     pub(crate) unconfirmed: Option<SeenCommit>,
-    /// Since when the tool has reported only revisions that Serin does not know.
-    pub(crate) unknown_since: Option<Timestamp>,
+    /// The commit of the last poll. `None`: Serin does not know its revision.
+    pub(crate) reported: Option<CommitSha>,
+    /// Since when it has been behind without any progress or error.
+    pub(crate) behind_since: Option<Timestamp>,
 }
 
 #[derive(Clone)]

@@ -10,8 +10,8 @@ use jiff::{SignedDuration, Timestamp};
 use crate::api::deploy_tool::ErrorScope;
 use crate::api::duration::after;
 use crate::api::workload::followed_deployment;
-use crate::follow::delivery::problem::{FETCH_TIME, SeenError};
-use crate::ids::{AgentKey, CommitSha, TreePath};
+use crate::follow::delivery::problem::SeenError;
+use crate::ids::AgentKey;
 use crate::object::ObjectKey;
 use crate::reconcile::Controller;
 use crate::reconcile::follow::live::release_id;
@@ -24,6 +24,10 @@ use crate::rollout::status::details::REPORTING_TIME;
 /// The pause between two polls grows from the first to the second while no commit arrives.
 const SHORTEST_PAUSE: SignedDuration = SignedDuration::from_secs(10);
 const LONGEST_PAUSE: SignedDuration = SignedDuration::from_mins(5);
+
+/// Flux does not show on a Kustomization that its source is pinned or suspended, or is an artifact
+/// that only some commits publish. So a tool that ignores the branch for this long ends a wait.
+const PATIENCE: SignedDuration = SignedDuration::from_mins(15);
 
 /// Limits the polls of a large installation to ten agents a second.
 const PAUSE_PER_AGENT: SignedDuration = SignedDuration::from_millis(100);
@@ -43,9 +47,11 @@ impl Controller {
         let mut before = self.status.tools.get(&source.options.name);
         let has_moved = before.tip.as_ref().is_none_or(|tip| tip.commit != loaded.commit);
         let is_due = now >= before.not_before || before.not_before > after(now, LONGEST_PAUSE);
-        let is_behind = |tool: &PolledTool| tool.record.commit.as_ref() != Some(&loaded.commit);
-        if !has_moved && !(is_due && before.agents.values().flatten().any(is_behind)) {
-            return before.agents.values().flatten().any(is_behind).then_some(before.not_before);
+        let is_behind = |tool: &PolledTool| !tool.record.is_idle && tool.record.commit.as_ref() != Some(&loaded.commit);
+        let has_open = before.agents.values().flatten().any(is_behind);
+        let needs_poll = has_moved || has_open && is_due;
+        if !needs_poll {
+            return has_open.then_some(before.not_before);
         }
 
         let mut agents = BTreeMap::new();
@@ -53,7 +59,8 @@ impl Controller {
             let Some(agent) = key.as_agent() else { continue };
             let Some(workload) = followed_deployment(&manifest.object()) else { continue };
             let tool = match before.agents.remove(&agent.to_string()) {
-                Some(Some(tool)) if !is_due || !is_behind(&tool) => Some(tool),
+                Some(Some(tool)) if tool.record.is_idle && !has_moved => Some(tool),
+                Some(Some(tool)) if !(tool.record.is_idle || is_due && is_behind(&tool)) => Some(tool),
                 Some(None) if !has_moved => None,
                 known => self.poll_tool(&reader, &agent, &workload, known.flatten()).await,
             };
@@ -79,14 +86,16 @@ impl Controller {
     ) -> Option<PolledTool> {
         // After an error, a wait must not conclude that no tool reports.
         let Ok(sync) = reader.read(workload).await else { return Some(before.unwrap_or_default()) };
-        let sync = sync.filter(|sync| sync.follows_branch)?;
+        let sync = sync?;
         let now = self.clock.now();
-        let mut tool = if sync.commit.is_some() { before.unwrap_or_default() } else { before? };
-        // The tool may be ahead of Serin's last fetch, or may read another repository.
-        tool.unknown_since = sync.commit.is_none().then(|| tool.unknown_since.unwrap_or(now));
-        if sync.error.is_none() && tool.unknown_since.is_some_and(|since| now >= after(since, FETCH_TIME)) {
-            return None;
-        }
+        // A known tool may be suspended for a while, or be ahead of Serin's last fetch.
+        let mut tool = if sync.follows_branch && sync.commit.is_some() { before.unwrap_or_default() } else { before? };
+        let is_stalled =
+            sync.commit == tool.reported && sync.commit.as_ref() != Some(reader.reference) && sync.error.is_none();
+        tool.behind_since = is_stalled.then(|| tool.behind_since.unwrap_or(now));
+        tool.reported.clone_from(&sync.commit);
+        tool.record.is_idle =
+            !sync.follows_branch || tool.behind_since.is_some_and(|since| now >= after(since, PATIENCE));
         tool.record.problem = problem_of(reader, &sync, tool.record.problem.as_ref(), now).await;
         tool.record.tool = sync.tool;
         let deployed = sync.commit.filter(|_| sync.is_complete);
@@ -115,14 +124,7 @@ async fn problem_of(
     let error = sync.error.as_ref()?;
     let (commit, is_certain) = match (error.scope, &sync.commit) {
         (ErrorScope::Attempt, Some(attempted)) => (attempted, true),
-        (_, attempted) => {
-            let is_next = sync.is_complete && parent_of(reader).await == *attempted;
-            (reader.reference, is_next)
-        }
+        _ => (reader.reference, reader.has_error_of_reference(sync).await),
     };
     Some(SeenError { reporter: &sync.tool, error, commit: Some(commit), is_certain }.problem(before, now))
-}
-
-async fn parent_of(reader: &SyncReader<'_>) -> Option<CommitSha> {
-    reader.repository.last_change(reader.reference, &TreePath::new("")).await.ok()??.parent
 }

@@ -64,7 +64,7 @@ fn of_stable(message: &str, conditions: &[AgentCondition]) -> ReleaseVerdict {
     for problem in conditions.iter().filter(|condition| condition.is_problem()) {
         match (known(&problem.kind), known(&problem.reason)) {
             (_, Some(Reason::StableCutOff | Reason::ReferenceLost | Reason::ProgressDeadlineExceeded)) => {
-                return ReleaseVerdict::new(VerdictCause::Outage, &problem.message);
+                return ReleaseVerdict::new(VerdictCause::AtRisk, &problem.message);
             }
             // The release may be about to end these.
             (Some(ConditionType::Ready), _) | (_, Some(Reason::StableNotAnswering)) => {

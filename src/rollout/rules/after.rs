@@ -13,7 +13,6 @@ use crate::rollout::input::version::AgentVersion;
 use crate::rollout::input::world::EarlierStage;
 use crate::rollout::rules::compared_values::{self, UNSET};
 use crate::rollout::rules::waiting::WaitReason;
-use crate::rollout::state::active::PhaseName;
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::releases::{PastRelease, Release, ReleaseRun};
 use crate::text::some_of;
@@ -98,16 +97,13 @@ fn note_past(state: &mut RolloutState, past: PastRelease) {
     state.set_past_releases(all);
 }
 
-impl RolloutState {
-    /// What counts of an earlier stage in this `phase`. A rollout in progress may retry a rejected
-    /// release, so its rejections count only after that rollout.
-    pub(crate) fn into_earlier_stage(mut self, phase: PhaseName) -> Self {
-        if !matches!(phase, PhaseName::Idle | PhaseName::RollingBack) {
-            let mut past = self.past_releases();
-            past.retain(|past| past.ran.is_some());
-            self.set_past_releases(past);
-        }
-        self
+/// Forgets the rejection of a candidate that starts again, so that a later stage waits for it.
+pub(super) fn note_retry(agent: &AgentContext<'_>, state: &mut RolloutState) {
+    let Some(release) = agent.candidate.as_ref().and_then(|candidate| Release::of(agent, candidate)) else { return };
+    let mut past = state.past_releases();
+    if let Some(index) = past.iter().position(|past| past.ran.is_none() && past.release == release) {
+        past.remove(index);
+        state.set_past_releases(past);
     }
 }
 

@@ -173,6 +173,7 @@ pub(crate) fn start_unchecked(agent: &AgentContext<'_>, next: &mut Transition, r
     let (Some(candidate), Ok(routing)) = (&agent.candidate, agent.routing.clone()) else { return };
     next.state.started_rollouts = next.state.started_rollouts.saturating_add(1);
     let id = RolloutId::of(agent.now, &candidate.digest, next.state.started_rollouts);
+    after::note_retry(agent, &mut next.state);
     next.facts.push(Fact::Started {
         rollout: id.clone(),
         title: candidate.title(),

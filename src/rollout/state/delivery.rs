@@ -174,8 +174,11 @@ impl DeployRecord {
             ChangeState::RolledBack { version } => version == rejected,
             state => has_rejected && *state == ChangeState::Deployed,
         };
-        let log = self.change_log();
-        log.iter().position(is_rejected).is_some_and(|index| log[..index].iter().any(is_later))
+        let has_later = |log: &[TrackedChange]| {
+            log.iter().position(is_rejected).is_some_and(|index| log[..index].iter().any(is_later))
+        };
+        // The tool can deploy Serin's revert together with any later commit.
+        has_later(&self.change_log()) || self.deployed_revert().is_none() && has_later(&self.delivery.other_commits)
     }
 
     /// Whether the tool or the pipeline has reported a commit that it has deployed.
@@ -219,7 +222,12 @@ impl RolloutState {
     pub(crate) fn unreverted_rejection(&self) -> Option<&RejectedCandidate> {
         let record = self.followed.as_ref().filter(|record| !record.mode.runs_pods())?;
         let last = record.change_log().into_iter().next()?;
-        self.rejection(record.rolled_back_version(&last.commit)?)
+        let rejected = self.rejection(record.rolled_back_version(&last.commit)?)?;
+        // A release from outside of `revertPaths` can be the first one that is known to have it.
+        let is_of_version = |other: &TrackedChange| other.state == last.state;
+        let has_other_cause =
+            rejected.candidate.commit.is_none() && record.delivery.other_commits.iter().any(is_of_version);
+        (!has_other_cause).then_some(rejected)
     }
 
     /// Whether the prepared revert of a `rollout` can still help, although the workload has another

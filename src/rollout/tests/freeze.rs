@@ -11,7 +11,7 @@ const END: &str = "2026-01-02T00:00:00Z";
 
 impl Bench {
     /// Freezes the rollouts until [`END`].
-    fn freeze(&mut self) {
+    pub(super) fn freeze(&mut self) {
         let window = FreezeWindow { until: Some(END.parse().unwrap()), ..FreezeWindow::default() };
         self.world.blockers.freezes = vec![Freeze { reason: "holidays".to_owned(), windows: vec![window] }];
     }

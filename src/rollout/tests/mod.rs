@@ -11,6 +11,7 @@ mod invalid;
 mod mesh;
 mod omnia_operator;
 mod on_edit;
+mod overrides;
 mod pack_content;
 mod promotion;
 mod rollback;

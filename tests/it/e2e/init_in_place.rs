@@ -30,6 +30,7 @@ async fn the_tests_of_a_trial_stay_and_the_steps_install_serin() {
     assert!(code == 0 && text.contains("helm install") && !text.contains("helm upgrade serin"), "{text}");
     let agent = fs::read_to_string(&file).unwrap();
     assert!(agent.contains("inPlace: true") && agent.contains("my refund?") && !agent.contains("setWeight"), "{agent}");
+    assert!(!agent.contains("null") && !agent.contains("receives traffic"), "{agent}");
 
     // An installed Serin may run the pods of the agent.
     fs::write(&file, &with_own_test).unwrap();

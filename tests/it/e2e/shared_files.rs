@@ -36,6 +36,11 @@ async fn a_wait_ends_only_after_argo_cd_and_serin_have_the_commit() {
     };
     let applications = format!("/apis/argoproj.io/v1alpha1/namespaces/{}/applications", site.namespace);
     let source = json!({"targetRevision": "main"});
+    let report = async |status: Value| {
+        let patch = Patch::Merge(json!({"status": status}));
+        let request = kube::core::Request::new(&applications).patch("bot", &PatchParams::default(), &patch).unwrap();
+        site.plane.client(User::Admin).await.request::<Value>(request).await.unwrap();
+    };
     let sync = async |tag: &str| {
         let [(_, mut deployment), ..] = app(&site.namespace, AGENT, tag);
         let tracking = format!("{0}_bot:apps/Deployment:{0}/{AGENT}", site.namespace);
@@ -43,10 +48,9 @@ async fn a_wait_ends_only_after_argo_cd_and_serin_have_the_commit() {
         let status = json!({
             "sync": {"status": "Synced", "revision": site.tip(), "comparedTo": {"source": source}},
             "operationState": {"phase": "Succeeded", "syncResult": {"revision": site.tip()}},
+            "conditions": null,
         });
-        let patch = Patch::Merge(json!({"status": status}));
-        let request = kube::core::Request::new(&applications).patch("bot", &PatchParams::default(), &patch).unwrap();
-        site.plane.client(User::Admin).await.request::<Value>(request).await.unwrap();
+        report(status).await;
         site.edit("deployments", AGENT, &deployment).await;
     };
     site.plane.install_crd(&foreign_crds::application()).await;
@@ -78,6 +82,13 @@ async fn a_wait_ends_only_after_argo_cd_and_serin_have_the_commit() {
     both(&fix, "3m", 0, "bot:3.0.0");
     both(&bad, "3m", 1, "serin abort");
 
+    site.clone.pull();
+    let broken = site.push_file(SHARED, "tag: [\n", "a file that does not parse");
+    let error = json!({"type": "ComparisonError", "message": "yaml", "lastTransitionTime": jiff::Timestamp::now()});
+    report(json!({"sync": {"status": "Unknown"}, "conditions": [error]})).await;
+    both(&broken, "3m", 1, "has failed to deploy commit");
+    serin(&["status", AGENT, "-n", &site.namespace, &kubeconfig], 0, "has failed to deploy (ComparisonError)");
+
     // Serin does not learn of this push until it is announced.
     site.clone.pull();
     let manifest = site.clone.read("serin/agent.yaml").replace("[app]", "[app, other]");
@@ -86,4 +97,27 @@ async fn a_wait_ends_only_after_argo_cd_and_serin_have_the_commit() {
     in_cluster("HEAD", "3s", 6, "waiting for Serin to fetch");
     site.announce();
     both("HEAD", "3m", 1, "is not allowed for this source");
+}
+
+#[tokio::test]
+#[ignore = "needs a control plane"]
+async fn a_pipeline_that_names_its_commit_gets_the_verdict_right_after_its_upgrade() {
+    let site = Site::empty().await;
+    let upgrade = async |tag: &str| {
+        let [(_, mut deployment), ..] = app(&site.namespace, AGENT, tag);
+        deployment["metadata"]["annotations"] = json!({"serin.dev/revision": site.tip()});
+        site.edit("deployments", AGENT, &deployment).await;
+    };
+    let wait = |timeout: &str| serin_in(site.clone.directory(), &["wait", "--timeout", timeout]);
+    add_app(&site).await;
+    upgrade("1.0.0").await;
+    site.start_with_flags(&[&format!("--repo={}", site.repo()), "--path=serin", "--revert-path=app"]).await;
+    assert_eq!(wait("3m").code, 0);
+
+    site.push_file(SHARED, "tag: 2.0.0\n", "a release");
+    let undeployed = wait("1s");
+    assert!(undeployed.code == 0 && undeployed.stderr.contains("it is unknown whether"), "{}", undeployed.stderr);
+    upgrade("2.0.0").await;
+    let paused = wait("15s");
+    assert_eq!(paused.code, 6, "{}{}", paused.stdout, paused.stderr);
 }

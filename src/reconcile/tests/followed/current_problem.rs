@@ -1,6 +1,6 @@
 //! The status describes the current problem only, and says what no longer guards the agent.
 
-use super::app::{AppTest, CHECK, TESTS, in_place, tests_for, with_canaries};
+use super::app::{AppTest, CHECK, SHARED, TESTS, in_place, tests_for, with_canaries};
 use super::tools::{APPLICATION, deployed_by, of_argo};
 use super::wording::view;
 use super::*;
@@ -113,4 +113,34 @@ fn a_refused_switch_to_canaries_is_not_live() {
         let found = app.test.poll(&mut app.test.begin_wait());
         assert!(found.starts_with(result), "{found}");
     }
+}
+
+#[test]
+fn a_release_of_a_shared_file_is_not_blamed_on_the_commit_with_which_the_app_has_joined() {
+    let mut app = AppTest::in_place("Deployment");
+    let joined = crate::report::release_result::recent_commits(&app.test.live_agent().unwrap()).remove(0).commit;
+    let release = |app: &mut AppTest, suffix| {
+        let commit = app.commit(SHARED, suffix);
+        app.apply();
+        app.report(&commit, 120);
+        commit
+    };
+    let bad = release(&mut app, "-rude");
+    assert!(lines(&app.test).contains(&format!("has come with commit {}", bad.short())), "{}", lines(&app.test));
+    app.test.assert_result(&joined, "WasLive");
+    release(&mut app, "");
+    let lines = lines(&app.test);
+    assert!(!lines.contains("revert") && !lines.contains("rejected") && !lines.contains("next"), "{lines}");
+}
+
+#[test]
+fn an_agent_whose_first_pods_fail_needs_a_person_and_fails_no_release() {
+    let mut test = installed();
+    test.release("1.0.0", "bad", 0);
+    test.push_files(&[(AGENT, following("replicas: 1", STEPS))]);
+    let commit = test.repository.tip(&test.branch).unwrap();
+    test.run_for(700);
+    test.assert_git_wait(&commit, Some(crate::cli::exit::ExitStatus::Findings), "");
+    assert!(test.result_of_live_release().is_failure(), "{:?}", test.result_of_live_release());
+    assert_eq!(test.condition("Released").unwrap()["status"], "Unknown");
 }

@@ -99,6 +99,7 @@ fn a_shared_file_that_the_tool_cannot_build_fails_and_holds_no_prose() {
     let prose = app.commit("notes.md", "text");
     app.test.run_for(30);
     assert!(app.test.assert_git_wait(&prose, PASSED, "").is_unknown);
+    app.test.assert_git_wait(&broken, FAILED, "has failed to deploy");
 
     // The error is older than the fix.
     let fix = app.commit(SHARED, "-kind");
@@ -179,4 +180,58 @@ fn a_wait_ends_when_staging_has_rejected_the_release() {
     let mut test = super::after::with_rejecting_staging();
     let commit = test.release("brief", "rude", 120);
     test.assert_git_wait(&commit, FAILED, "prod/early");
+}
+
+#[test]
+fn prose_does_not_get_the_verdict_of_a_later_commit_that_the_tool_syncs_with_it() {
+    let [mut app, _] = with_argo_cd();
+    let prose = app.commit("notes.md", "text");
+    let source = app.commit("src/main.py", "code");
+    app.sync(60);
+    let together = app.commit("notes.md", "more");
+    app.commit(APP, &app.test.in_git(APP).replace("1.0 # by", "rude # by"));
+    app.sync(120);
+    for commit in [&prose, &source, &together] {
+        app.test.assert_git_wait(commit, PASSED, "");
+    }
+    let first = recent_commits(&app.test.live_agent().unwrap()).pop().unwrap().commit;
+    assert_eq!(wait_in_cluster(&app.test, &AgentKey::new("prod", "agent"), &first, &source), None);
+}
+
+#[test]
+fn a_tool_that_ignores_the_branch_ends_the_wait_and_counts_again_once_it_moves() {
+    let [mut app, _] = with_argo_cd();
+    let ignored = app.commit("src/main.py", "code");
+    app.test.run_for(14 * 60);
+    app.test.assert_git_wait(&ignored, None, "waiting for Application");
+    app.test.run_for(3 * 60);
+    assert!(app.test.assert_git_wait(&ignored, PASSED, "").is_unknown);
+    app.sync(60);
+    let next = app.commit(SHARED, "-rude");
+    app.test.run_for(60);
+    app.test.assert_git_wait(&next, None, "waiting for Application");
+}
+
+#[test]
+fn a_manifest_that_degrades_a_followed_agent_fails() {
+    let mut test = guarded("replicas: 2", STEPS);
+    test.fail_writes(|key| {
+        (key.name == "agent-stable").then(|| ClusterError::Invalid { key: key.clone(), why: "no".into() })
+    });
+    test.push_files(&[(AGENT, following("replicas: 3", STEPS))]);
+    test.run_for(120);
+    test.assert_git_wait(&test.repository.tip(&test.branch).unwrap(), FAILED, "");
+}
+
+#[test]
+fn a_rejected_commit_keeps_its_result_after_the_status_has_dropped_it() {
+    let mut test = guarded("replicas: 2", STEPS);
+    let bad = test.release("brief", "rude", 60);
+    test.deploy();
+    for _ in 0..21 {
+        test.set("host: ", "host: a");
+    }
+    test.release("1.0.0", "2.0.0", 400);
+    assert!(recent_commits(&test.live_agent().unwrap()).iter().all(|entry| entry.commit != bad));
+    test.assert_git_wait(&bad, FAILED, "");
 }

@@ -139,3 +139,30 @@ fn with_pod_problem(agent: &AgentContext<'_>, state: &RolloutState, message: Str
         None => message,
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_commit_has_the_verdict_of_its_release_but_never_passes_a_refusal() {
+        let live = ReleaseVerdict::new(VerdictCause::FailedEarlier, "");
+        for (progress, refusal, expected) in [
+            ("Pending", None, VerdictState::Pending),
+            // The commit may correct a refused Deployment.
+            ("Pending", Some("refused"), VerdictState::Pending),
+            ("Deployed", None, VerdictState::Failed),
+            ("Failed", None, VerdictState::Failed),
+            ("Replaced", None, VerdictState::Replaced),
+            ("Released", None, VerdictState::WasLive),
+            ("Released", Some("refused"), VerdictState::NotApplied),
+        ] {
+            let commit = json!({"commit": "a", "state": progress, "message": ""});
+            let release = json!({"id": "1", "message": "", "verdict": live, "refusal": refusal, "commits": [commit]});
+            let release: ReleaseDetails = serde_json::from_value(release).unwrap();
+            assert_eq!(release.verdict_on(&release.commits[0]).unwrap().state, expected, "{progress} {refusal:?}");
+        }
+    }
+}

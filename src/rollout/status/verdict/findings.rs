@@ -162,7 +162,14 @@ fn of_stable(agent: &AgentContext<'_>, next: &Transition) -> Vec<ReleaseFinding>
             "waiting for stable to serve all requests with this version",
         ));
     }
-    found.extend(without_pods(agent));
+    let missing_pods = without_pods(agent);
+    // The workload's own pods still serve, so the release has not failed.
+    if let Some(pods) =
+        missing_pods.as_ref().filter(|pods| pods.cause == VerdictCause::PodsFailing && state.stable.is_none())
+    {
+        found.push(ReleaseFinding::new(VerdictCause::CannotStart, &pods.message));
+    }
+    found.extend(missing_pods);
     found
         .extend(first_version::pending_test(agent, state).map(|test| ReleaseFinding::new(VerdictCause::Testing, test)));
     // After a key rotation, `Stable` tells users that they can revoke the old key.
@@ -234,7 +241,7 @@ fn of_conditions(conditions: &AgentConditions) -> Vec<ReleaseFinding> {
     found.extend(conditions.reconciling().map(|what| ReleaseFinding::new(VerdictCause::Scaling, what)));
     for problem in conditions.problems() {
         let cause = match problem.reason {
-            Reason::StableCutOff | Reason::ReferenceLost | Reason::ProgressDeadlineExceeded => VerdictCause::Outage,
+            Reason::StableCutOff | Reason::ReferenceLost | Reason::ProgressDeadlineExceeded => VerdictCause::AtRisk,
             _ if problem.kind == ConditionType::Ready => VerdictCause::Scaling,
             _ => continue,
         };

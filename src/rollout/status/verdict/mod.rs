@@ -77,8 +77,10 @@ pub(crate) enum VerdictCause {
     PodsStarting,
     /// A check or a test message is running. It may end an earlier finding of an outage.
     Testing,
-    /// Requests do not reach the pods, get no answer, or new pods cannot start.
+    /// Requests do not reach the pods, or get no answer.
     Outage,
+    /// New pods cannot start, or the Service does not fit them. Users may still get answers.
+    AtRisk,
     /// Some pods are missing or are being replaced.
     Scaling,
     /// Nothing above holds.
@@ -135,6 +137,7 @@ impl VerdictCause {
             | Self::FirstVersionFailed
             | Self::PodsFailing
             | Self::Outage
+            | Self::AtRisk
             | Self::CommitFailed => VerdictState::Failed,
             Self::NotTested | Self::CannotStart | Self::Reverted | Self::RejectedEarlierStage => {
                 VerdictState::NeedsPerson
@@ -142,6 +145,12 @@ impl VerdictCause {
             Self::ManifestRefused | Self::DeployFailed => VerdictState::NotApplied,
             Self::Corrected | Self::Replaced => VerdictState::Replaced,
         }
+    }
+
+    /// Whether the condition `Released` shows it. The health checks of other tools read that, and
+    /// must not fail a release that serves.
+    pub(crate) fn is_in_condition(self) -> bool {
+        !matches!(self, Self::AtRisk | Self::Scaling)
     }
 
     /// The reason of the condition `Released`. Earlier releases of `serin wait` read it.

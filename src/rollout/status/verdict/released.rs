@@ -38,8 +38,7 @@ pub(in crate::rollout::status) fn render(
     };
     let findings = findings::of_release(agent, next, release, conditions);
 
-    // Health checks read the condition, so it stays `True` while stable scales.
-    let shown = ReleaseVerdict::decide(findings.iter().filter(|finding| finding.cause != VerdictCause::Scaling));
+    let shown = ReleaseVerdict::decide(findings.iter().filter(|finding| finding.cause.is_in_condition()));
     let text = format!("{}{}", shown.text(), release.suffix());
     let condition = match shown.cause.reason() {
         reason @ Reason::Stable => Condition::is_true(KIND, reason, text),

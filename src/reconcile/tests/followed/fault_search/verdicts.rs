@@ -135,10 +135,14 @@ impl VerdictSearch {
                 8..16 => self.push(SHARED, &format!("-{word}"), &word),
                 16..20 => self.push(["README.md", "src/main.py"][pick(random, 2)], &word, "a text"),
                 20..22 => {
-                    self.push(AGENT, &self.manifest.replace("[app]", &format!("[app, {word}]")), "a refused path")
+                    self.push(AGENT, &self.manifest.replace("[app]", &format!("[app, {word}]")), "a refused path");
                 }
                 22..24 => {
-                    self.push(AGENT, &self.manifest.replace("rollout: {", &format!("rollout: {{{word}: 1, ")), "a typo")
+                    self.push(
+                        AGENT,
+                        &self.manifest.replace("rollout: {", &format!("rollout: {{{word}: 1, ")),
+                        "a typo",
+                    );
                 }
                 24..32 => self.push(AGENT, &format!("{}\n# {word}\n", self.manifest), "a valid manifest"),
                 32..52 => self.deploy(),
@@ -193,7 +197,7 @@ impl VerdictSearch {
         let released = view.status.conditions.iter().find(|condition| condition.kind == "Released").unwrap();
         let is_live = verdict.state == VerdictState::Live;
         let has_failed = verdict.state.is_failure();
-        let error = if (released.status == "True") != is_live && verdict.cause != VerdictCause::Scaling {
+        let error = if (released.status == "True") != is_live && verdict.cause.is_in_condition() {
             "the condition differs from the verdict"
         } else if !matches!(result, ChangeResult::Pending(_)) && (result.is_failure() != has_failed) {
             "the wait differs from the verdict"
