@@ -22,8 +22,8 @@ use crate::text::{counted, one_line, render_columns, without_controls};
 /// has all.
 const MAX_ROWS: usize = 5;
 
-/// The spaces before the message of a condition.
-const CONDITION_PADDING: usize = 11;
+/// The spaces between two columns.
+const COLUMN_GAP: usize = 3;
 
 pub(super) fn render_page(view: &AgentView, now: Timestamp) -> String {
     let mut page = render_columns(&head(view, now));
@@ -38,10 +38,7 @@ pub(super) fn render_page(view: &AgentView, now: Timestamp) -> String {
         .iter()
         .take(MAX_ROWS)
         .map(|pod| [format!("  {}", pod.name), pod.reason.clone(), pod.message.clone()]);
-    section(
-        "PODS THAT ARE NOT READY (kubectl describe pod and kubectl logs show why)",
-        render_columns(&pods.collect::<Vec<_>>()),
-    );
+    section("PODS THAT ARE NOT READY (kubectl describe pod and kubectl logs show why)", render_statements(pods));
     let is_active = view.status.rollout.is_some();
     let title = if is_active { "STEPS" } else { "STEPS OF THE LAST ROLLOUT" };
     let outcome = match view.status.phase {
@@ -72,24 +69,32 @@ pub(super) fn render_page(view: &AgentView, now: Timestamp) -> String {
         [name, moment(rejected.at, now), commit, rejected.cause().to_owned()]
     });
     let title = if last.is_some() { "EARLIER REJECTED CANDIDATES" } else { "REJECTED CANDIDATES" };
-    section(title, render_columns(&rejected.collect::<Vec<_>>()));
-    section("CONDITIONS", render_columns(&condition_rows(&view.status)));
+    section(title, render_statements(rejected));
+    let conditions = view.status.relevant_conditions().map(|condition| {
+        let message = view.status.said_once(&condition.message);
+        [format!("  {}", condition.kind), condition.status.clone(), condition.reason.clone(), message]
+    });
+    section("CONDITIONS", render_statements(conditions));
     page
 }
 
-/// The conditions, with one statement of their messages in each row.
-fn condition_rows(status: &AgentStatus) -> Vec<[String; 4]> {
-    let conditions = Vec::from_iter(status.relevant_conditions());
-    let width = |cell: fn(&AgentCondition) -> &String| conditions.iter().map(|it| cell(it).len()).max().unwrap_or(0);
-    let indent = width(|it| &it.kind) + width(|it| &it.status) + width(|it| &it.reason) + CONDITION_PADDING;
-    let mut rows = Vec::new();
-    for condition in &conditions {
-        let mut lines = statement_lines(&status.said_once(&condition.message), indent).into_iter();
-        let first = lines.next().unwrap_or_default();
-        rows.push([format!("  {}", condition.kind), condition.status.clone(), condition.reason.clone(), first]);
-        rows.extend(lines.map(|line| [String::new(), String::new(), String::new(), line]));
+/// A table whose last column has one statement in each line.
+fn render_statements<const N: usize>(rows: impl Iterator<Item = [String; N]>) -> String {
+    let rows = Vec::from_iter(rows);
+    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
+    let indent = (0..N - 1).map(|column| width(column) + COLUMN_GAP).sum();
+    let mut lines = Vec::new();
+    for mut row in rows {
+        let mut statements = statement_lines(&row[N - 1], indent).into_iter();
+        row[N - 1] = statements.next().unwrap_or_default();
+        lines.push(row);
+        for statement in statements {
+            let mut continued = [const { String::new() }; N];
+            continued[N - 1] = statement;
+            lines.push(continued);
+        }
     }
-    rows
+    render_columns(&lines)
 }
 
 /// The last section of the page: the pods that have restarted, and why.

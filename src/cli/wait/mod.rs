@@ -69,6 +69,9 @@ Exit codes: 0 all changes are live, 1 a change was rolled back or refused, or it
 const FIRST_POLL: Duration = Duration::from_secs(1);
 const SLOWEST_POLL: Duration = Duration::from_secs(10);
 
+/// A second wait in the same clone can win the race for the first fetches.
+const FETCH_ATTEMPTS: usize = 4;
+
 /// How long the status branch needs to show a commit that a pipeline has just named. A change
 /// settles for 3 seconds, and by default the branch is written every 10.
 const ANNOTATION_TIME: Duration = Duration::from_secs(20);
@@ -255,9 +258,12 @@ impl Poll<'_> {
 }
 
 fn fetch(clone: &UserClone, patterns: &[String]) -> Result<(), Failure> {
-    let attempt = || clone.fetch_branches(patterns, CloneDepth::All);
+    let mut result = clone.fetch_branches(patterns, CloneDepth::All);
     // A fetch fails if another one in the same clone moves a branch at the same time.
-    attempt().or_else(|_| attempt()).map_err(|why| Failure::message(ExitStatus::Unavailable, why))
+    for _ in 1..FETCH_ATTEMPTS {
+        result = result.or_else(|_| clone.fetch_branches(patterns, CloneDepth::All));
+    }
+    result.map_err(|why| Failure::message(ExitStatus::Unavailable, why))
 }
 
 fn resolve(clone: &UserClone, revision: &str) -> Option<CommitSha> {
