@@ -159,7 +159,7 @@
 //! | Which labels and annotations do Serin's objects take from the app? | `api/inherited.rs` |
 //! | Why does a release have its verdict? | `rollout/status/verdict/mod.rs` |
 //! | How does a pipeline learn the verdict on its commit? | `cli/wait`, and `reconcile/status/tools.rs` for files outside of `revertPaths` |
-//! | What differs between canaries and the mode in place? | `api/workload/mode.rs` |
+//! | What differs between canaries and the mode in place? | `api/workload/mode.rs` and `mode_words.rs`, then `rollout/rules/in_place.rs` and `rollout/status/mode.rs` |
 //! | How does Serin read the status of an earlier release? | `report/old` |
 //! | Which commits does Serin remember for a followed Deployment? | `rollout/state/followed.rs` |
 //! | How does stable keep its content, and how is that reverted? | `api/version/content.rs` and `reconcile/sync/copies.rs`; `decision/content.rs` |

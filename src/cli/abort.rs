@@ -116,14 +116,13 @@ fn no_candidate(status: &AgentStatus, undo: &str) -> Failure {
 /// Returns the `undo` advice, except during or after a rollback, when following it would remove
 /// the good version.
 fn no_candidate_hint(status: Option<&AgentStatus>, undo: &str) -> String {
-    match status {
-        Some(AgentStatus { rollout: Some(rollout), phase: PhaseName::RollingBack, .. }) => {
+    let too_late = status.and_then(|status| status.mode().words().abort.too_late);
+    match (status, too_late) {
+        (Some(AgentStatus { rollout: Some(rollout), phase: PhaseName::RollingBack, .. }), _) => {
             format!("the rollback of {} is in progress; `serin status` shows its traffic", rollout.candidate_version)
         }
-        Some(status) if !status.mode().runs_pods() => {
-            "to take a release back, revert its commit, and deploy that".to_owned()
-        }
-        Some(AgentStatus { rollout: None, last_outcome: Some(last), .. })
+        (_, Some(advice)) => advice.to_owned(),
+        (Some(AgentStatus { rollout: None, last_outcome: Some(last), .. }), _)
             if last.outcome == RolloutOutcome::RolledBack =>
         {
             format!("{} was already rolled back", last.candidate)
@@ -144,10 +143,10 @@ pub(super) fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
             .map_err(|failure| failure.hint(&no_candidate_hint(agent.status.as_ref().ok(), &undo_hint(agent))))?,
     };
     let candidate = agent.candidate()?;
-    let effect = match (&agent.status, agent.rollout()) {
-        _ if !RolloutMode::of(&agent.manifest).runs_pods() => format!("{candidate} is rejected, and its tests end"),
-        (Ok(_), None) => format!("{candidate} is removed; it has no traffic now"),
-        (_, rollout) => {
+    let effect = match (RolloutMode::of(&agent.manifest).words().abort.effect, &agent.status, agent.rollout()) {
+        (Some(effect), ..) => format!("{candidate} {effect}"),
+        (None, Ok(_), None) => format!("{candidate} is removed; it has no traffic now"),
+        (None, _, rollout) => {
             let weight = rollout.map(|rollout| rollout.desired_weight);
             let now =
                 weight.map(|weight| format!(" (desired weight of {candidate} now: {weight}%)")).unwrap_or_default();

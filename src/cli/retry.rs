@@ -215,7 +215,7 @@ fn retry_in_place(agent: &AgentInGit, candidate: &str) -> Result<ManualEdit, Fai
 fn notes(agent: &AgentInGit, retried: &Object, content: Option<VersionContent>) -> Vec<String> {
     let last = agent.status.as_ref().ok().and_then(|status| status.last_outcome.as_ref());
     let reason = last.and_then(|last| Some((last, last.reason.as_ref()?)));
-    let verb = RolloutMode::of(&agent.manifest).rejection_verb();
+    let verb = RolloutMode::of(&agent.manifest).words().rejected;
     let note = reason.map(|(last, reason)| match is_other_version(agent, retried, content, &last.rollout) {
         false => format!("its last rollout was {verb}: {reason}"),
         true => format!(

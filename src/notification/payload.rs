@@ -19,10 +19,10 @@ impl Notification {
             NotificationEvent::Started => format!("started the rollout of {candidate}"),
             NotificationEvent::Waiting => format!("{candidate} waits for a person"),
             NotificationEvent::Promoted => format!("promoted {candidate}"),
-            NotificationEvent::RolledBack if !self.mode.runs_pods() => {
-                format!("rejected {candidate}, which your workload keeps until you deploy a revert or a fix")
+            NotificationEvent::RolledBack => {
+                let words = self.mode.words();
+                format!("{} {candidate}{}", words.rejected, words.after_rejected)
             }
-            NotificationEvent::RolledBack => format!("rolled back {candidate}"),
             NotificationEvent::Stuck => "stuck".to_owned(),
         };
         format!("{} in {}: {what}", self.agent, self.cluster)

@@ -10,21 +10,19 @@ pub(crate) fn abort_notes(status: &AgentStatus, describe: impl Fn(&CommitSha) ->
         return Vec::new();
     }
     let commits = Vec::from_iter(record.unpromoted_commits().into_iter().map(describe));
+    let words = &record.mode.words().abort;
     let mut notes = vec![match &commits[..] {
         [] => "no commit to revert is known; `serin status` will list any suspects".to_owned(),
         [commit] if record.commit().is_none() => {
             format!("commit {commit} is only a suspect, so you decide whether to revert it")
         }
-        [commit] if !record.mode.pushes_reverts() => format!("Serin prepares the revert of commit {commit}"),
-        [commit] => format!("Serin reverts commit {commit}, or `serin status` says why it does not"),
+        [commit] => format!("{} {commit}{}", words.before_commit, words.after_commit),
         several => format!(
             "stable lacks several commits, so Serin reverts none; run `git revert` on the bad ones:\n    {}",
             several.join("\n    ")
         ),
     }];
-    if !record.mode.runs_pods() {
-        notes.push("the abort moves no traffic; your workload keeps this release until you deploy a revert".to_owned());
-    }
+    notes.extend(words.warning.map(str::to_owned));
     if status.has_outage() {
         notes.push("stable is failing requests, so users get errors after the abort".to_owned());
     }

@@ -90,7 +90,7 @@ impl RolloutLine {
 
     pub(crate) fn of_history(history: &RolloutHistory) -> Self {
         let RolloutHistory { agent, rollout, outcome, reason, .. } = history;
-        let verb = RolloutMode::from_stored(history.in_place).rejection_verb();
+        let verb = RolloutMode::from_stored(history.in_place).words().rejected;
         Self::of_outcome(agent, rollout, history.name(), *outcome, reason.as_deref(), Some(history.cause()), verb)
     }
 
@@ -118,7 +118,7 @@ impl RolloutLine {
             Some(RolloutOutcome::Restarted),
             None,
             None,
-            RolloutMode::Canary.rejection_verb(),
+            RolloutMode::Canary.words().rejected,
         )
     }
 

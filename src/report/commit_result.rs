@@ -10,7 +10,7 @@ use crate::api::conditions::{ConditionType, Reason};
 use crate::api::names::{AFTER_TESTS_ANNOTATION, PROMOTE_ANNOTATION, RESUME_ANNOTATION, RETRY_ANNOTATION};
 use crate::api::version::content::{ContentItem, VersionContent};
 use crate::api::version::{FIELDS, OnEdit, VersionField};
-use crate::api::workload::{RolloutMode, checks_release};
+use crate::api::workload::checks_release;
 use crate::ids::RolloutId;
 use crate::object::{Object, ObjectKey};
 use crate::report::applied::SourceRecord;
@@ -263,8 +263,7 @@ fn verdict(
     if outcome == RolloutOutcome::Promoted {
         return Some(ChangeResult::Live(format!("promoted {candidate}")));
     }
-    let mode = if status.has_only_rejected(reason.as_deref()) { RolloutMode::InPlace } else { RolloutMode::Canary };
-    let verb = mode.rejection_verb();
+    let verb = status.rollback_verb(reason.as_deref());
     let failed = ChangeResult::Failed(rollback_summary(verb, candidate, reason.as_deref().unwrap_or_default(), cause));
     (!outcome.is_replacement(reason.as_deref())).then_some(failed)
 }

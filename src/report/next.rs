@@ -38,8 +38,8 @@ pub(super) fn next_event(
     let event = |at: Option<Timestamp>, what: &str| Some(NextEvent { at, what: what.to_owned() });
     let rollout =
         state.active.as_ref().filter(|_| !agent.is_terminating() && !state.pods.timers.suspended.is_stopped())?;
-    if !state.mode().runs_pods() {
-        return event(None, "the verdict, after the last step");
+    if let Some(what) = state.mode().words().next_event {
+        return event(None, what);
     }
     let (started_at, pods) = match &rollout.phase {
         Phase::Stepping(StepProgress { step_started_at, pods, .. }) => (*step_started_at, pods),

@@ -24,19 +24,18 @@ impl AgentView {
     /// What the agent waits for.
     pub(crate) fn outlook(&self) -> AgentOutlook {
         let waits_for = self.awaited();
-        let runs_unproven = !self.status.mode().runs_pods() && self.pods.is_some_and(|pods| pods.candidate.is_some());
+        let runs_unproven = self.has_unproven_pods();
         let then = match (&self.next, self.current(), self.status.phase) {
             (Some(next), ..) => next.what.clone(),
-            (None, None, PhaseName::Stepping | PhaseName::AwaitingPromotion) if !self.status.mode().runs_pods() => {
-                "promotion".to_owned()
-            }
             (None, Some(step), _) => match self.steps.get(step.step) {
                 Some(next) => format!("step {}: {}", next.step, next.what),
                 None => "promotion".to_owned(),
             },
             (None, None, PhaseName::Idle) if runs_unproven => "Serin tests the running release".to_owned(),
             (None, None, PhaseName::Idle) => "the agent runs as git says".to_owned(),
-            (None, None, PhaseName::Stepping | PhaseName::AwaitingPromotion) => "rolling update of stable".to_owned(),
+            (None, None, PhaseName::Stepping | PhaseName::AwaitingPromotion) => {
+                self.status.mode().words().after_steps.to_owned()
+            }
             (None, None, PhaseName::Promoting | PhaseName::RollingBack) => {
                 "the candidate's pods are deleted".to_owned()
             }

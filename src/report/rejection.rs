@@ -22,11 +22,22 @@ impl AgentStatus {
         !self.mode().runs_pods() && failures.any(|failure| reason == Some(&failure.to_string()))
     }
 
+    /// Whether a rollback for this `reason` only means that another version has come.
+    pub(crate) fn was_replaced_in_place(&self, reason: Option<&str>) -> bool {
+        !self.mode().runs_pods() && !self.has_only_rejected(reason)
+    }
+
+    /// What Serin has done with a version whose rollout has ended for this `reason`.
+    pub(crate) fn rollback_verb(&self, reason: Option<&str>) -> &'static str {
+        let mode = if self.has_only_rejected(reason) { self.mode() } else { RolloutMode::Canary };
+        mode.words().rejected
+    }
+
     /// An `outcome` in a list for people.
     pub(crate) fn outcome_word(&self, outcome: &RolloutOutcome, reason: Option<&str>) -> String {
         if self.has_only_rejected(reason) {
-            self.mode().rejection_verb().to_owned()
-        } else if !self.mode().runs_pods() && *outcome == RolloutOutcome::RolledBack {
+            self.mode().words().rejected.to_owned()
+        } else if self.was_replaced_in_place(reason) && *outcome == RolloutOutcome::RolledBack {
             "replaced".to_owned()
         } else {
             outcome.to_string()

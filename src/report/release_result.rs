@@ -162,13 +162,15 @@ pub(crate) fn last_commit_note(agent: &Object) -> Option<String> {
     let [CommitDetails { commit, progress }, _, ..] = &recent_commits(agent)[..] else { return None };
     let commit = commit.short();
     // The verdict on the live release then names the commit itself.
-    let verdict = StatusDetails::read(agent).release?.verdict;
-    let has_failed_check = verdict.is_some_and(|verdict| verdict.cause == VerdictCause::CheckFailed);
+    let release = StatusDetails::read(agent).release?;
+    let has_failed_check = release.verdict.is_some_and(|verdict| verdict.cause == VerdictCause::CheckFailed);
+    // Its release has had another commit too, and a later one has followed.
+    let is_outdated = release.other_commits.iter().skip(1).any(|other| other.progress == *progress);
     match progress {
         CommitProgress::Pending { message } => Some(format!(
             "commit {commit} may not be deployed ({message}); to wait for its verdict, add --commit {commit}"
         )),
-        CommitProgress::Failed { message } if !has_failed_check => {
+        CommitProgress::Failed { message } if !has_failed_check && !is_outdated => {
             Some(format!("the last commit, {commit}, has failed: {message}"))
         }
         _ => None,

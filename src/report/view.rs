@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::api::conditions::ConditionType;
 use crate::api::names::candidate_deployment;
-use crate::api::workload::{RolloutMode, stable_name};
+use crate::api::workload::{stable_name, tested_workload};
 use crate::decision::{AnalysisPlace, RollbackReason};
 use crate::git::CommitInfo;
 use crate::ids::{CommitSha, RolloutId};
@@ -172,7 +172,7 @@ impl AgentView {
         report.waits_for = waits_for.or(report.waits_for);
         let mut view = Self { next, pause_ends_at, metrics, ..Self::of(AgentStatus::new(agent, &report)) };
         view.add_deployments(stable, candidate);
-        if !RolloutMode::of(agent).runs_pods() {
+        if tested_workload(agent).is_some() {
             view.ready_pods = report.state.ready_pods_in_place().unwrap_or_default();
             view.pods = Some(AgentPods::in_place(agent, view.ready_pods));
         }
@@ -230,10 +230,14 @@ impl AgentView {
         Some(PodCounts { ready: total.ready + outdated, ..total })
     }
 
+    /// Whether users get a version that has not passed, because the agent runs in place.
+    pub(super) fn has_unproven_pods(&self) -> bool {
+        !self.status.mode().runs_pods() && self.pods.is_some_and(|pods| pods.candidate.is_some())
+    }
+
     /// The version of the candidate. In place, the pods keep a rejected one.
     pub(crate) fn candidate_label(&self) -> Option<String> {
-        let has_pods = self.pods.is_some_and(|pods| pods.candidate.is_some());
-        let rejected = self.status.last_rejection().filter(|rejected| !rejected.mode().runs_pods() && has_pods);
+        let rejected = self.status.last_rejection().filter(|_| self.has_unproven_pods());
         self.status.candidate_label().or_else(|| Some(rejected?.candidate.name()))
     }
 

@@ -58,7 +58,7 @@ impl ChangeResult {
                 Self::Pending(progress.unwrap_or(&verdict.message).to_owned())
             }
             VerdictState::Reverting => {
-                let action = if seen.mode.pushes_reverts() { "revert it" } else { "prepare its revert" };
+                let action = seen.mode.words().revert_it;
                 Self::Pending(format!("the release has failed; waiting for Serin to {action}"))
             }
             VerdictState::Live => {

@@ -142,8 +142,8 @@ impl Fact {
     /// Like [`Self::message`], but calls a rejection in place no rollback.
     pub(crate) fn message_in(&self, state: &RolloutState) -> String {
         match self {
-            Self::RolledBack { rollout, title, reason } if !state.mode_of_rejection(rollout).runs_pods() => {
-                format!("rejected {title}: {reason}")
+            Self::RolledBack { rollout, title, reason } if *reason != RollbackReason::Superseded => {
+                format!("{} {title}: {reason}", state.rollback_verb(rollout))
             }
             _ => self.message(),
         }

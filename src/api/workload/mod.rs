@@ -13,6 +13,7 @@ mod floating_tags;
 mod followed;
 mod in_place;
 mod mode;
+mod mode_words;
 mod omnia;
 mod pod_template;
 mod properties;

@@ -1,10 +1,13 @@
 //! The two modes of a rollout, and what follows from them.
 //!
-//! `rollout/engine.rs` selects the state machine of a mode. Other code asks for the property that
-//! it needs, or matches on the mode to word a message.
+//! `rollout/engine.rs` selects the state machine of a mode, and `rollout/status/mode.rs` the parts
+//! of its status. `mode_words` has what differs in messages. The shell asks for the
+//! [`tested_workload`](super::tested_workload).
 
 use super::WorkloadKind as _;
 use super::in_place::InPlaceWorkload;
+use super::mode_words::{CANARY, IN_PLACE, ModeWords};
+use crate::ids::Weight;
 use crate::object::Object;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -40,11 +43,15 @@ impl RolloutMode {
         self == Self::Canary
     }
 
-    /// What Serin does with a version that has failed.
-    pub(crate) fn rejection_verb(self) -> &'static str {
+    /// The candidate's share of the traffic, if no step can change that.
+    pub(crate) fn fixed_weight(self) -> Option<Weight> {
+        (self == Self::InPlace).then_some(Weight::FULL)
+    }
+
+    pub(crate) fn words(self) -> &'static ModeWords {
         match self {
-            Self::Canary => "rolled back",
-            Self::InPlace => "rejected",
+            Self::Canary => &CANARY,
+            Self::InPlace => &IN_PLACE,
         }
     }
 

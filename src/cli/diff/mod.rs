@@ -20,7 +20,7 @@ use std::sync::Arc;
 use clap::ValueEnum;
 
 use crate::api::version::{OnEdit, skipped_edit};
-use crate::api::workload::{RolloutMode, WorkloadOwner, followed_deployment, stable_name};
+use crate::api::workload::{RolloutMode, WorkloadOwner, followed_deployment, stable_name, tested_workload};
 use crate::apply::packs_in_use::refuse_pack_edits;
 use crate::apply::plan::KeptFields as _;
 use crate::apply::{release_with_agents, tracked_by};
@@ -220,8 +220,10 @@ async fn add_outlooks(
             Some(key) if before.is_none_or(|before| RolloutMode::of(before) != RolloutMode::of(agent)) => {
                 outlook_of_join(cluster, agent, before, &key, input).await
             }
-            Some(key) if !RolloutMode::of(agent).runs_pods() => Ok(outlook_in_place(&key)),
-            _ => outlook(&after, agent, input, clock.now()).await,
+            _ => match tested_workload(agent) {
+                Some(key) => Ok(outlook_in_place(&key)),
+                None => outlook(&after, agent, input, clock.now()).await,
+            },
         };
         match outlook {
             Ok(outlook) => {
@@ -239,7 +241,7 @@ async fn add_outlooks(
 }
 
 fn outlook_of_removal(agent: Option<&Object>) -> &'static str {
-    if agent.is_some_and(|agent| !RolloutMode::of(agent).runs_pods()) {
+    if agent.and_then(tested_workload).is_some() {
         return "stops testing the workload, which stays unchanged";
     }
     match agent.map(WorkloadOwner::of) {
@@ -267,7 +269,7 @@ async fn outlook_of_join(
     Ok(match joined(cluster, agent, None, deployment.as_deref(), &input.source.options.rules).await? {
         Err(why) if before.is_some() => format!("cannot switch yet: {why}"),
         Err(why) => format!("is not created yet: {why}"),
-        Ok(_) if RolloutMode::of(agent).runs_pods() => {
+        Ok(_) if tested_workload(agent).is_none() => {
             format!("starts {} from the template of {key}, which stays unchanged", stable_name(agent))
         }
         Ok(_) if before.is_some() => format!("{}; {}", outlook_of_removal(before), outlook_in_place(key)),

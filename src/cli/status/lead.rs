@@ -63,8 +63,8 @@ fn traffic(view: &AgentView) -> Option<String> {
     if status.stable_version.is_none() || status.has_outage() || view.pods.is_some_and(|pods| pods.total().ready == 0) {
         return None;
     }
-    if !status.mode().runs_pods() {
-        return Some("your workload's own pods; in place, users get each release before its tests".to_owned());
+    if let Some(pods) = status.mode().words().traffic {
+        return Some(pods.to_owned());
     }
     let split = match status.rollout.as_ref().map_or(0, |rollout| rollout.delivered_weight.percent()) {
         0 => "100% stable".to_owned(),
@@ -84,17 +84,14 @@ fn after_rejection(status: &AgentStatus, rejected: &RejectedCandidate) -> Vec<St
     }
     if status.deploy_record().is_some_and(DeployRecord::is_reverted) {
         steps.push("run git pull, and deploy the revert commit unless your tool does".to_owned());
-    } else if !status.mode().pushes_reverts() && matches!(status.details.revert, Some(RevertState::Blocked { .. })) {
+    } else if matches!(status.details.revert, Some(RevertState::Blocked { .. })) {
         let outside = status.deploy_record().and_then(|record| record.delivery.other_commits.first());
-        steps.push(
-            match outside.filter(|other| other.state == ChangeState::Deployed && rejected.candidate.commit.is_none()) {
-                Some(other) => format!(
-                    "to go back, undo the change that has come with commit {}, and deploy that",
-                    other.commit.short()
-                ),
-                None => "to go back, merge or commit the revert, and deploy it".to_owned(),
-            },
-        );
+        let outside =
+            outside.filter(|other| other.state == ChangeState::Deployed && rejected.candidate.commit.is_none());
+        let undo = outside.map(|other| {
+            format!("to go back, undo the change that has come with commit {}, and deploy that", other.commit.short())
+        });
+        steps.extend(undo.or(status.mode().words().going_back.map(str::to_owned)));
     }
     let has_failed = matches!(rejected.reason, RollbackReason::AnalysisFailed | RollbackReason::PodUnhealthy);
     let explanation = rejected.explanation.as_ref().filter(|_| has_failed);

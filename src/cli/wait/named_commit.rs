@@ -101,16 +101,18 @@ impl NamedCommit {
             let reach = files.iter().filter(|file| !manifests.contains(file)).map(FileReach::of).max();
             Ok::<_, Failure>(reach.filter(|reach| *reach > FileReach::Never))
         };
-        let Some(reach) = reach_since(&change, &commit)? else { return Ok(None) };
-        // The tool need not have the last commits if they change only documentation.
-        let mut last = commit.clone();
-        for earlier in clone.commits(Some(&change), &commit, "")?.into_iter().take(MAX_SKIPPED) {
-            if reach_since(&earlier, &commit)?.is_some() {
-                break;
+        // A fix can undo an earlier commit, so the sum of all changes says nothing. The tool need
+        // not have the last commits if they change only documentation.
+        let later = clone.commits(Some(&change), &commit, "")?;
+        let parents = later.iter().skip(1).chain([&change]);
+        for (index, (last, parent)) in later.iter().zip(parents).enumerate() {
+            let reach = if index < MAX_SKIPPED { reach_since(parent, last)? } else { Some(FileReach::Possible) };
+            if let Some(reach) = reach {
+                let reach = reach_since(&change, last)?.map_or(reach, |earlier| earlier.max(reach));
+                return Ok(Some((super::awaited_commits(clone, Some(change.clone()), last)?, reach)));
             }
-            last = earlier;
         }
-        Ok(Some((super::awaited_commits(clone, Some(change), &last)?, reach)))
+        Ok(None)
     }
 
     /// The files with Serin's manifests. The cluster does not say where its agents come from.

@@ -33,7 +33,7 @@ use serde_json::Value;
 pub use defaults::with_defaults;
 pub use faults::{ClusterCall, ClusterFault, Delivery, DeliveryRule, FaultRule, Verb};
 
-use crate::api::workload::{RolloutMode, STATEFUL_SET, followed_deployment, stable_name};
+use crate::api::workload::{STATEFUL_SET, stable_name, tested_workload};
 use crate::clock::Clock;
 use crate::cluster::secrecy::without_values;
 use crate::cluster::{Cluster, ClusterError, ClusterReader, one_or_all, with_label, with_text};
@@ -327,7 +327,7 @@ impl SimulatedCluster {
 
     /// The workload of an `agent`, if it runs in place.
     pub(crate) fn workload_in_place(&self, agent: &AgentKey) -> Option<ObjectKey> {
-        followed_deployment(&*self.live(&ObjectKey::agent(agent)).filter(|live| !RolloutMode::of(live).runs_pods())?)
+        tested_workload(&*self.live(&ObjectKey::agent(agent))?)
     }
 
     /// The Deployment with this name, unless only a StatefulSet has it.

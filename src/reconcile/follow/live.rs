@@ -9,7 +9,7 @@ use crate::api::references::read_by_pods;
 use crate::api::version::content::{ContentItem, VersionContent};
 use crate::api::workload::{
     AUTOSCALER_KINDS, RolloutMode, SCALED_NAME, STATEFUL_SET, as_agent, deployment_keys, followed_deployment,
-    scaled_deployment, service_name,
+    scaled_deployment, service_name, tested_workload,
 };
 use crate::cluster::{ClusterError, ClusterReader};
 use crate::ids::AgentKey;
@@ -48,7 +48,7 @@ pub(crate) async fn joined(
     let namespace = manifest.namespace();
     let mode = RolloutMode::of(manifest);
     let Some(deployment) = deployment.filter(|deployment| !deployment.is_terminating()) else {
-        if let Some(key) = followed_deployment(manifest).filter(|_| !mode.runs_pods()) {
+        if let Some(key) = tested_workload(manifest) {
             return Ok(Err(format!("{key} not found; deploy it, correct `workloadRef`, or remove the agent")));
         }
         let has_stable = has_stable(cluster, manifest).await?;

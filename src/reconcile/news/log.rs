@@ -42,7 +42,7 @@ fn log_fact(agent: &AgentKey, fact: &Fact, report: &RolloutReport, metrics: &Met
         Fact::PromotionStarted { .. } => {}
         Fact::Promoted { rollout, title } => event::rollout::promoted(metrics, agent, rollout, title),
         Fact::RolledBack { rollout, title, reason } => {
-            let action = if report.state.mode_of_rejection(rollout).runs_pods() { "rolling back" } else { "rejected" };
+            let action = report.state.mode_of_rejection(rollout).words().rejecting;
             event::rollout::rolled_back(metrics, agent, rollout, title, *reason, action);
         }
     }

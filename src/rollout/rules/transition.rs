@@ -9,7 +9,6 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::api::Step;
 use crate::api::duration::{after, elapsed};
-use crate::api::workload::RolloutMode;
 use crate::decision::{MetricSummary, RollbackReason};
 use crate::ids::{CommitSha, Weight};
 use crate::object::ObjectKey;
@@ -438,10 +437,7 @@ fn completed_step(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Option<F
         position: rollout.step()?,
         step: agent.steps().get(progress.steps_done)?.clone(),
         took: elapsed(rollout.completed_at.last().copied().unwrap_or(rollout.started_at), agent.now),
-        weight: match agent.mode {
-            RolloutMode::Canary => rollout.desired_weight(agent.total_replicas()).unwrap_or(Weight::ZERO),
-            RolloutMode::InPlace => Weight::FULL,
-        },
+        weight: agent.mode.fixed_weight().or(rollout.desired_weight(agent.total_replicas())).unwrap_or(Weight::ZERO),
     })
 }
 

@@ -125,7 +125,7 @@ impl RejectedCandidate {
 
     /// What Serin has done with it. In place, users still get a rejected version.
     pub(crate) fn verb(&self) -> &'static str {
-        self.mode().rejection_verb()
+        self.mode().words().rejected
     }
 
     pub(crate) fn summary(&self) -> String {

@@ -195,7 +195,7 @@ impl DeployRecord {
         if self.is_reverted() || why.is_some() || self.can_confirm_commits() {
             return format!("waiting for your tool to deploy the commit{}", why.unwrap_or_default());
         }
-        let kind = if self.mode.runs_pods() { "Deployment" } else { "workload" };
+        let kind = self.mode.words().workload;
         format!("waiting for the commit to change the pods, or for the annotation {REVISION_ANNOTATION} on the {kind}")
     }
 

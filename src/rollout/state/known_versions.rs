@@ -213,7 +213,7 @@ impl RolloutState {
 
     /// See [`RejectedCandidate::verb`].
     pub(crate) fn rollback_verb(&self, rollout: &RolloutId) -> &'static str {
-        self.mode_of_rejection(rollout).rejection_verb()
+        self.mode_of_rejection(rollout).words().rejected
     }
 
     pub(crate) fn forget_rejection(&mut self, version: &Digest) {

@@ -165,7 +165,7 @@ pub(super) fn real_share(agent: &AgentContext<'_>, state: &RolloutState) -> Opti
 
 /// How many releases stable lacks, if newer ones have replaced others.
 pub(super) fn releases_behind(state: &RolloutState) -> Option<String> {
-    let record = state.followed.as_ref().filter(|record| !record.replaced.is_empty() && record.mode.runs_pods())?;
+    let record = state.followed.as_ref().filter(|record| !record.replaced.is_empty())?;
     let bound = if record.replaced.len() == MAX_REPLACED { "at least " } else { "" };
     let count = record.replaced.len() + usize::from(!record.is_reverted());
     Some(format!("stable is {bound}{} behind", counted(count, "release")))

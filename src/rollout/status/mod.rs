@@ -9,6 +9,7 @@ mod first_version;
 mod guarded;
 mod images;
 mod in_place;
+mod mode;
 mod outage;
 mod problem;
 pub(crate) mod release_check;
@@ -19,13 +20,12 @@ mod unsupported;
 pub(crate) mod verdict;
 pub(crate) mod waits_for;
 
-use conditions::{Condition, conditions, not_reconciled, synced};
+use conditions::{Condition, not_reconciled, synced};
 use jiff::Timestamp;
 use serde_json::{Map, Value, json};
 
 use crate::api::FieldError;
 use crate::api::conditions::{ConditionType, Reason};
-use crate::api::workload::RolloutMode;
 use crate::apply::drift::overwritten;
 use crate::apply::{owned_fields, remove_additions};
 use crate::object::{FieldManager, Object, Part};
@@ -50,20 +50,14 @@ pub(crate) fn render(
     report: &RolloutReport,
     problems: &WorkloadErrors,
 ) -> Object {
-    let stable = if agent.mode.runs_pods() { agent.stable_deployment.clone() } else { in_place::counts(agent) };
+    let mode = mode::of(agent);
+    let stable = mode.counted_pods(agent);
     let stable = stable.as_ref();
     let candidate = agent.candidate_deployment.as_ref();
     let ready = stable.into_iter().chain(candidate).map(|deployment| deployment.ready).sum();
-    let mut conditions = match agent.mode {
-        RolloutMode::Canary => conditions(agent, next, report, problems, ready),
-        RolloutMode::InPlace => in_place::conditions(agent, next, report),
-    };
+    let mut conditions = mode.conditions(&mode::StatusInput { agent, next, report, problems, ready });
     let released = released::render(agent, next, &conditions, report.revert.as_ref());
-    // Without pods of its own, Serin has nothing else in progress than the verdict.
-    if !agent.mode.runs_pods() && next.state.active.is_none() {
-        let is_open = released.condition.as_ref().is_some_and(|condition| condition.reason == Reason::Progressing);
-        conditions.progress = released.details.as_ref().filter(|_| is_open).map(|details| details.message.clone());
-    }
+    conditions.progress = conditions.progress.or_else(|| mode.progress(next, &released));
     let conditions = conditions.finish(released.condition);
     let phase = if conditions.iter().any(Condition::is_failure) {
         "Failed"

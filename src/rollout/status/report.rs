@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::details::RevertState;
-use super::{delivery, first_version, guarded, images, in_place, revert, traffic};
+use super::{delivery, first_version, guarded, in_place, mode, revert, traffic};
 use crate::api::conditions::Reason;
 use crate::decision::{Decision, Outcome, RollbackReason};
 use crate::ids::{RolloutId, Weight};
@@ -144,9 +144,7 @@ pub(crate) fn waits_for(agent: &AgentContext<'_>, next: &Transition, decision: O
         Some(reason) => WaitsFor::because(reason, in_phase),
         None => in_phase,
     }?;
-    // A freeze holds no test of a release that users already get.
-    let waits_for =
-        if agent.mode.runs_pods() { waits_for.with_freezes(&agent.world.blockers.freezes) } else { waits_for };
+    let waits_for = mode::of(agent).with_holds(agent, waits_for);
     Some(WaitsFor { problem: waits_for.problem.or_else(|| background_problem(agent, next)), ..waits_for })
 }
 
@@ -256,12 +254,12 @@ fn message(agent: &AgentContext<'_>, next: &Transition, waiting: Option<&str>) -
     let sentences = [
         Some(message).filter(|message| !message.is_empty()),
         guarded::real_share(agent, &next.state),
-        guarded::releases_behind(&next.state),
+        mode::of(agent).releases_behind(&next.state),
         delivery::note(agent, next),
         revert::outdated_tests(&next.state),
         in_place::unreverted_commits(agent, &next.state),
         traffic::caveat(agent, &next.state).map(str::to_owned),
-        images::pending_pull(agent, &next.state).filter(|_| agent.mode.runs_pods()),
+        mode::of(agent).pending_pull(agent, &next.state),
         first_version::pending_test(agent, &next.state),
         room,
         refused,

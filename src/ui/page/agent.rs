@@ -6,7 +6,6 @@ use std::sync::Arc;
 use askama::Template;
 
 use crate::api::analysis::verdict::comparison::STABLE_SUFFIX;
-use crate::api::workload::RolloutMode;
 use crate::git::CommitInfo;
 use crate::git::checkout::MAIN_BRANCH;
 use crate::ids::{AgentKey, BranchName, CommitSha, RolloutId};
@@ -207,10 +206,7 @@ impl<'a> AgentPage<'a> {
         let is_in_manifest = is_rejected && status.deploy_record().is_none() && view.health != AgentHealth::Invalid;
         let retry = (status.can_retry() || is_in_manifest).then(|| serin("retry", &agent));
         let can_publish = is_idle && !self.details.is_in_chart && !status.lacks_pack();
-        let abort = match status.mode() {
-            RolloutMode::Canary => "Return to the stable version",
-            RolloutMode::InPlace => "Reject it, and prepare its revert",
-        };
+        let abort = status.mode().words().abort.purpose;
         let all = [
             is_paused.then(|| ("Go on to the next step", serin("resume", &agent))),
             is_open.then(|| ("Skip the remaining steps", serin("promote", &agent))),
@@ -233,8 +229,7 @@ fn rests_after_rollback(view: &AgentView, outlook: &AgentOutlook) -> bool {
         && view.status.deploy_record().is_some_and(DeployRecord::is_reverted);
     (outlook.then.is_none() || awaits_revert)
         && view.status.last_outcome.as_ref().is_some_and(|last| {
-            let is_replaced = !view.status.mode().runs_pods() && !view.status.has_only_rejected(last.reason.as_deref());
-            last.outcome == RolloutOutcome::RolledBack && !is_replaced
+            last.outcome == RolloutOutcome::RolledBack && !view.status.was_replaced_in_place(last.reason.as_deref())
         })
 }
 

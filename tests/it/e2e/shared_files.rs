@@ -58,6 +58,7 @@ async fn a_wait_ends_only_after_argo_cd_and_serin_have_the_commit() {
     let application =
         json!({"apiVersion": "argoproj.io/v1alpha1", "kind": "Application", "metadata": {"name": "bot"}, "spec": spec});
     site.plane.create(&applications, &application).await;
+    site.clone.write(SHARED, "tag: 1.0.0\n");
     add_app(&site).await;
     sync("1.0.0").await;
     site.start_with_flags(&[&format!("--repo={}", site.repo()), "--path=serin", "--revert-path=app"]).await;
@@ -74,6 +75,11 @@ async fn a_wait_ends_only_after_argo_cd_and_serin_have_the_commit() {
     both(&bad, "3m", 1, "serin abort");
 
     site.clone.pull();
+    let undone = site.push_file(SHARED, "tag: 1.0.0\n", "undo the bad release");
+    both(&undone, "2s", 6, "waiting for");
+    sync("1.0.0").await;
+    both(&undone, "3m", 0, "live: stable runs image bot:1.0.0");
+
     let fix = site.push_file(SHARED, "tag: 3.0.0\n", "the fix");
     both(&fix, "2s", 6, "waiting for");
     sync("3.0.0").await;

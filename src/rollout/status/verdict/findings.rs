@@ -4,7 +4,6 @@ use serde::Deserialize as _;
 
 use super::{ReleaseFinding, VerdictCause};
 use crate::api::conditions::{ConditionType, Reason};
-use crate::api::workload::RolloutMode;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployed::{DeployUpdate, ReleaseId, VersionOrigin};
 use crate::rollout::input::pod::PodState;
@@ -21,7 +20,7 @@ use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::status::conditions::{AgentConditions, why_not_synced};
 use crate::rollout::status::revert::reverting;
 use crate::rollout::status::verdict::released::{JUST_CHANGED, WORKLOAD_JUST_CHANGED};
-use crate::rollout::status::{delivery, first_version, guarded, in_place, release_check};
+use crate::rollout::status::{delivery, first_version, guarded, in_place, mode, release_check};
 use crate::workload::AgentSide;
 
 /// All findings about the live `release`. `conditions` lacks only `Released` and the summaries.
@@ -39,10 +38,7 @@ pub(super) fn of_release(
         found.extend(delivery::partial(agent, &next.state));
         found.extend(of_check(agent, &next.state));
         found.extend(of_rejection(agent, next));
-        match agent.mode {
-            RolloutMode::Canary => found.extend(with_canaries(agent, next)),
-            RolloutMode::InPlace => found.extend(of_workload(agent, &next.state)),
-        }
+        found.extend(mode::of(agent).findings(agent, next));
     } else {
         found.extend(earlier_verdict(agent, release));
         // A refused Service can cut users off, which matters more than the refusal.
@@ -84,7 +80,7 @@ fn of_rejection(agent: &AgentContext<'_>, next: &Transition) -> Option<ReleaseFi
     Some(ReleaseFinding { cause, message: rejected.summary(), next: Vec::from_iter(rejected.accept_hint(&agent.key)) })
 }
 
-fn with_canaries(agent: &AgentContext<'_>, next: &Transition) -> Vec<ReleaseFinding> {
+pub(in crate::rollout::status) fn with_canaries(agent: &AgentContext<'_>, next: &Transition) -> Vec<ReleaseFinding> {
     let mut found = Vec::new();
     if agent.is_settling() {
         found.push(ReleaseFinding::new(VerdictCause::Settling, JUST_CHANGED));
@@ -203,7 +199,7 @@ fn without_pods(agent: &AgentContext<'_>) -> Option<ReleaseFinding> {
 }
 
 /// The findings about a workload whose pods another tool runs.
-fn of_workload(agent: &AgentContext<'_>, state: &RolloutState) -> Vec<ReleaseFinding> {
+pub(in crate::rollout::status) fn of_workload(agent: &AgentContext<'_>, state: &RolloutState) -> Vec<ReleaseFinding> {
     let mut found = Vec::new();
     if agent.is_settling() {
         found.push(ReleaseFinding::new(VerdictCause::Settling, WORKLOAD_JUST_CHANGED));

@@ -11,7 +11,7 @@
 //! | `released` | presents the verdict as the condition `Released` |
 
 mod commits;
-mod findings;
+pub(super) mod findings;
 pub(crate) mod released;
 
 use serde::{Deserialize, Serialize};
