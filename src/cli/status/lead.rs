@@ -85,9 +85,9 @@ fn after_rejection(status: &AgentStatus, rejected: &RejectedCandidate) -> Vec<St
     if status.deploy_record().is_some_and(DeployRecord::is_reverted) {
         steps.push("run git pull, and deploy the revert commit unless your tool does".to_owned());
     } else if matches!(status.details.revert, Some(RevertState::Blocked { .. })) {
-        let outside = status.deploy_record().and_then(|record| record.delivery.other_commits.first());
-        let outside =
-            outside.filter(|other| other.state == ChangeState::Deployed && rejected.candidate.commit.is_none());
+        let others = status.deploy_record().map_or(&[][..], |record| &record.delivery.other_commits);
+        let first = others.iter().rfind(|other| other.state == ChangeState::Deployed);
+        let outside = first.filter(|_| rejected.candidate.commit.is_none());
         let undo = outside.map(|other| {
             format!("to go back, undo the change that has come with commit {}, and deploy that", other.commit.short())
         });

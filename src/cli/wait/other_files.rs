@@ -86,6 +86,8 @@ impl AwaitedSync {
     pub(super) fn start_after(&mut self, sync: Option<&SyncRecord>) {
         self.was_stuck = sync.is_some_and(|sync| sync.problem.is_some());
         self.before = sync.cloned();
+        // The commit may repair a manifest, without which Serin has not polled the tool.
+        self.state = SyncProgress::Behind(String::new());
     }
 
     pub(super) fn is_open(&self) -> bool {

@@ -10,6 +10,12 @@ const MAX_OTHER_COMMITS: usize = 5;
 /// The log for the new `record`.
 pub(super) fn updated(seen: &FollowInput<'_>, record: &DeployRecord) -> Vec<TrackedChange> {
     let mut log = seen.delivery.log.clone();
+    // A pipeline can name a commit before Serin has fetched it.
+    for change in log.iter_mut().filter(|change| change.is_undeployed()) {
+        if let Some(named) = seen.before.delivery.other_commits.iter().find(|other| other.commit == change.commit) {
+            change.state = named.state.clone();
+        }
+    }
     // The record of a refused Deployment still has the previous version.
     if seen.joined.is_ok() {
         end_previous_version(&mut log, seen, record);
@@ -34,12 +40,16 @@ pub(super) fn other_commits(seen: &FollowInput<'_>, record: &DeployRecord) -> Ve
         return others;
     }
     end_previous_version(&mut others, seen, record);
-    // A pipeline can annotate the Deployment after it has changed the template.
-    if let Some(revision) = record.revision()
-        && (seen.is_new() || seen.before.revision().is_none())
-    {
-        others.retain(|other| other.commit != *revision);
-        others.insert(0, TrackedChange { commit: revision.clone(), state: ChangeState::Deployed });
+    mark_redeployed(&mut others, record);
+    // A pipeline can annotate the Deployment long after it has changed the template, so each of its
+    // commits is listed. Otherwise the previous annotation would count for the next version.
+    let known = [seen.before.revision(), record.changes.applied.as_ref()];
+    let reported = match &seen.delivery.named {
+        Some(named) => Some(named).filter(|_| !known.contains(&Some(named))),
+        None => record.revision().filter(|_| seen.is_new() || seen.before.revision().is_none()),
+    };
+    if let Some(commit) = reported.filter(|commit| others.iter().all(|other| other.commit != **commit)) {
+        others.insert(0, TrackedChange { commit: commit.clone(), state: ChangeState::Deployed });
     }
     let log = record.change_log();
     others.retain(|other| log.iter().all(|change| change.commit != other.commit));

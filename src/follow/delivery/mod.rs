@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 
 use super::assess::FollowInput;
 use crate::api::workload::ReleaseStamp;
-use crate::ids::Digest;
+use crate::ids::{CommitSha, Digest};
 use crate::rollout::state::delivery::{DeliveryRecord, PartialRelease, TrackedChange};
 use crate::rollout::state::followed::DeployRecord;
 
@@ -32,6 +32,8 @@ pub(crate) struct DeliveryInput {
     pub(crate) overrides: Option<String>,
     /// The current stamp of the Deployment. The recorded version keeps its original stamp.
     pub(crate) stamp: ReleaseStamp,
+    /// The commit in the annotation `serin.dev/revision`.
+    pub(crate) named: Option<CommitSha>,
 }
 
 /// Completes a `record` whose other fields are decided.

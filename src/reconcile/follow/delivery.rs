@@ -2,7 +2,8 @@
 
 use super::history::{MAX_COMMITS, RevertPaths};
 use super::live::verdict_pods;
-use crate::api::deploy_tool::{DeployTool, ProblemState, ToolStatus};
+use crate::api::deploy_tool::{DeployTool, ProblemState, ToolRevision, ToolStatus};
+use crate::api::names::REVISION_ANNOTATION;
 use crate::cluster::ClusterReader;
 use crate::follow::assess::FollowInput;
 use crate::follow::delivery::{correction, partial};
@@ -24,6 +25,8 @@ impl DeliveryReader<'_> {
     /// Fills in `seen.delivery`. Replaces a partial release with the recorded version.
     pub(super) async fn read(&self, seen: &mut FollowInput<'_>) -> Result<(), RepositoryError> {
         seen.delivery.log = self.log(seen).await?;
+        let annotation = self.deployment.and_then(|deployment| deployment.annotation(REVISION_ANNOTATION));
+        seen.delivery.named = annotation.and_then(|text| ToolRevision::new(text).commit());
         // A hook that waits for the verdict shows that the tool has applied the version.
         if let Some(partial) = self.deployment.and_then(|deployment| partial::of(seen, deployment))
             && !self.has_waiting_hook(seen).await

@@ -24,7 +24,8 @@ pub(crate) struct DeliveryRecord {
     /// Empty until the second change or version. Read it with [`DeployRecord::change_log`].
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) log: Vec<TrackedChange>,
-    /// The commits outside of `revertPaths` with which the last versions have come, newest first.
+    /// The commits outside of `revertPaths` with which the last versions have come, or that a
+    /// pipeline has named. Newest first.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) other_commits: Vec<TrackedChange>,
     #[serde(skip_serializing_if = "is_default")]

@@ -2,6 +2,7 @@
 
 use kube::api::{Patch, PatchParams};
 use serde_json::{Value, json};
+use serin::clock::{Clock as _, SystemClock};
 
 use super::follow::add_app;
 use crate::cli::program::serin_in;
@@ -90,7 +91,7 @@ async fn a_wait_ends_only_after_argo_cd_and_serin_have_the_commit() {
 
     site.clone.pull();
     let broken = site.push_file(SHARED, "tag: [\n", "a file that does not parse");
-    let error = json!({"type": "ComparisonError", "message": "yaml", "lastTransitionTime": jiff::Timestamp::now()});
+    let error = json!({"type": "ComparisonError", "message": "yaml", "lastTransitionTime": SystemClock.now()});
     report(json!({"sync": {"status": "Unknown"}, "conditions": [error]})).await;
     both(&broken, "3m", 1, "has failed to deploy commit");
     serin(&["status", AGENT, "-n", &site.namespace, &kubeconfig], 0, "has failed to deploy (ComparisonError)");
@@ -103,6 +104,18 @@ async fn a_wait_ends_only_after_argo_cd_and_serin_have_the_commit() {
     in_cluster("HEAD", "3s", 6, "waiting for Serin to fetch");
     site.announce();
     both("HEAD", "3m", 1, "is not allowed for this source");
+
+    // The wait begins while Serin still refuses the manifest that the commit repairs.
+    site.clone.push_file("serin/agent.yaml", &manifest.replace("[app, other]", "[app], x: 1"), "an invalid manifest");
+    site.announce();
+    serin(&["wait", "--timeout=3m"], 1, "not applied");
+    site.clone.write(SHARED, "tag: 4.0.0\n");
+    site.clone.push_file("serin/agent.yaml", &manifest.replace("[app, other]", "[app]"), "repair it, and release");
+    let directory = site.clone.directory().to_owned();
+    let wait = tokio::task::spawn_blocking(move || serin_in(&directory, &["wait", "--timeout=20s"]));
+    site.announce();
+    let output = wait.await.unwrap();
+    assert!(output.code == 6 && output.stdout.contains("waiting for Application"), "{}", output.stdout);
 }
 
 #[tokio::test]

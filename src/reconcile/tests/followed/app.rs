@@ -99,7 +99,11 @@ impl AppTest {
     }
 
     pub(super) fn apply(&self) {
-        for document in self.rendered(&self.tip()).split("---\n") {
+        self.apply_manifests(&self.rendered(&self.tip()));
+    }
+
+    pub(super) fn apply_manifests(&self, manifests: &str) {
+        for document in manifests.split("---\n") {
             let mut object = Object::from_value(serde_saphyr::from_str(document).unwrap()).unwrap();
             object.merge(
                 &json!({"metadata": {"namespace": "prod", "annotations": {"meta.helm.sh/release-name": "bot"}}}),

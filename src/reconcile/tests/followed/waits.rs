@@ -235,3 +235,40 @@ fn a_rejected_commit_keeps_its_result_after_the_status_has_dropped_it() {
     assert!(recent_commits(&test.live_agent().unwrap()).iter().all(|entry| entry.commit != bad));
     test.assert_git_wait(&bad, FAILED, "");
 }
+
+#[test]
+fn a_late_annotation_gets_the_verdict_and_keeps_it_after_a_rollback_of_helm() {
+    for mut app in [AppTest::followed(), AppTest::in_place("Deployment")] {
+        let good = app.commit("src/main.py", "code");
+        app.report(&good, 60);
+        let manifests = app.rendered(&good);
+        let bad = app.commit(SHARED, "-rude");
+        app.deploy(25);
+        app.report(&bad, 120);
+        let assert_results = |app: &AppTest| {
+            app.test.assert_git_wait(&good, PASSED, "was live");
+            app.test.assert_git_wait(&bad, FAILED, "is broken");
+            app.test.assert_cluster_wait(&bad, "is broken");
+        };
+        assert_results(&app);
+        app.apply_manifests(&manifests);
+        app.test.run_for(120);
+        assert_results(&app);
+    }
+}
+
+#[test]
+fn a_commit_that_is_named_before_serin_fetches_it_does_not_share_the_next_failure() {
+    let mut app = AppTest::followed();
+    app.test.repository.set_reachable(false);
+    app.test.write("app/notes.yaml", "a: comment\n");
+    let innocent = app.tip();
+    app.report(&innocent, 5);
+    app.test.repository.set_reachable(true);
+    app.test.write(SHARED, "-rude");
+    let bad = app.tip();
+    app.apply();
+    app.report(&bad, 400);
+    app.test.assert_git_wait(&bad, FAILED, "is broken");
+    app.test.assert_git_wait(&innocent, PASSED, "was live");
+}

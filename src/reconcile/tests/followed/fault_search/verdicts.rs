@@ -110,20 +110,27 @@ impl VerdictSearch {
         self.push(APP, &manifests.replace(&old, &format!("bot:{tag} # by hand")), tag);
     }
 
-    fn deploy(&mut self) {
+    fn deploy(&mut self) -> Result<(), String> {
         let tool = self.tool;
         let commit = self.with(|app| {
             app.apply();
+            app.tip()
+        });
+        self.trial.log(&format!("the tool deploys {}", commit.short()));
+        self.deployed.push(commit);
+        // As `helm upgrade --wait` does before the pipeline sets the annotation.
+        if tool == SearchTool::Pipeline && self.deployed.len().is_multiple_of(2) {
+            self.run_for(SignedDuration::from_secs(6))?;
+        }
+        self.with(|app| {
             let annotate =
                 |live: &mut Object| live.set(&["metadata", "annotations", REVISION_ANNOTATION], json!(app.tip()));
             match tool {
                 SearchTool::ArgoCd => app.report_sync(),
                 SearchTool::Pipeline => drop(app.test.cluster.edit("helm", &key(Kind::DEPLOYMENT, "agent"), annotate)),
             }
-            app.tip()
         });
-        self.trial.log(&format!("the tool deploys {}", commit.short()));
-        self.deployed.push(commit);
+        Ok(())
     }
 
     fn with_faults(&mut self, random: &mut SeededRandom) -> Result<(), String> {
@@ -145,7 +152,7 @@ impl VerdictSearch {
                     );
                 }
                 24..32 => self.push(AGENT, &format!("{}\n# {word}\n", self.manifest), "a valid manifest"),
-                32..52 => self.deploy(),
+                32..52 => self.deploy()?,
                 52..55 => self.trial.restart(),
                 _ => self.run_for(SignedDuration::from_secs([1, 15, 90][pick(random, 3)]))?,
             }
@@ -160,7 +167,7 @@ impl VerdictSearch {
         self.run_for(SignedDuration::from_mins(1))?;
         self.set_tag("last");
         self.push(SHARED, "-last", "last");
-        self.deploy();
+        self.deploy()?;
         self.run_for(SignedDuration::from_mins(15))?;
         let (commits, tip) = self.with(|app| (recent_commits(&app.test.live_agent().unwrap()), app.tip()));
         let simulation = &self.trial.simulation;
