@@ -1,6 +1,7 @@
 //! What has become of each recent commit to `revertPaths`.
 
 use crate::follow::assess::FollowInput;
+use crate::ids::CommitSha;
 use crate::rollout::state::delivery::{ChangeState, TrackedChange};
 use crate::rollout::state::followed::DeployRecord;
 
@@ -39,8 +40,12 @@ pub(super) fn other_commits(seen: &FollowInput<'_>, record: &DeployRecord) -> Ve
     if seen.joined.is_err() || seen.before.version.is_none() || seen.pushed.is_none() {
         return others;
     }
+    let early = named_early(seen, record);
     end_previous_version(&mut others, seen, record);
     mark_redeployed(&mut others, record);
+    for other in others.iter_mut().filter(|other| Some(&other.commit) == early) {
+        other.state = ChangeState::Deployed;
+    }
     // A pipeline can annotate the Deployment long after it has changed the template, so each of its
     // commits is listed. Otherwise the previous annotation would count for the next version.
     let known = [seen.before.revision(), record.changes.applied.as_ref()];
@@ -55,6 +60,16 @@ pub(super) fn other_commits(seen: &FollowInput<'_>, record: &DeployRecord) -> Ve
     others.retain(|other| log.iter().all(|change| change.commit != other.commit));
     others.truncate(MAX_OTHER_COMMITS);
     others
+}
+
+/// The commit with which a pipeline has annotated the Deployment before it changed the template.
+/// An earlier commit explains the previous version, and no later commit can explain the new one.
+fn named_early<'a>(seen: &FollowInput<'a>, record: &DeployRecord) -> Option<&'a CommitSha> {
+    let earlier = seen.before.change_log();
+    let mut listed = earlier.iter().chain(&seen.before.delivery.other_commits);
+    let is_explained = listed.any(|change| change.state == ChangeState::Deployed && change.commit != *seen.tip);
+    let is_named = seen.delivery.named.as_ref() == Some(seen.tip);
+    (is_named && is_explained && seen.is_new() && !seen.is_stable(record)).then_some(seen.tip)
 }
 
 fn end_previous_version(log: &mut [TrackedChange], seen: &FollowInput<'_>, record: &DeployRecord) {

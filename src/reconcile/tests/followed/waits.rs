@@ -272,3 +272,25 @@ fn a_commit_that_is_named_before_serin_fetches_it_does_not_share_the_next_failur
     app.test.assert_git_wait(&bad, FAILED, "is broken");
     app.test.assert_git_wait(&innocent, PASSED, "was live");
 }
+
+#[test]
+fn an_early_annotation_gets_the_verdict_of_the_upgrade_that_follows() {
+    for mut app in [AppTest::followed(), AppTest::in_place("Deployment")] {
+        let bad = app.commit(SHARED, "-rude");
+        app.report(&bad, 10);
+        app.deploy(120);
+        app.test.assert_git_wait(&bad, FAILED, "is broken");
+        app.test.assert_cluster_wait(&bad, "is broken");
+    }
+}
+
+#[test]
+fn a_released_commit_does_not_get_the_verdict_of_a_change_by_hand() {
+    let mut app = AppTest::followed();
+    let good = app.commit(SHARED, "-kind");
+    app.deploy(25);
+    app.report(&good, 400);
+    app.apply_manifests(&app.rendered(&good).replace("-kind", "-rude"));
+    app.test.run_for(120);
+    app.test.assert_git_wait(&good, PASSED, "was live");
+}
