@@ -18,14 +18,26 @@ impl PathHistory {
         self.is_undone_at(0, guilty)
     }
 
+    /// Whether the tip has another value in place of one of the failed values.
+    pub(crate) fn has_changed(&self, guilty: &GuiltyCommits) -> bool {
+        let since = self.edits_since(0, guilty);
+        guilty.evidence.iter().any(|edit| since.iter().any(|later| later.place == edit.place))
+    }
+
     fn is_undone_at(&self, age: usize, guilty: &GuiltyCommits) -> bool {
+        let since = self.edits_since(age, guilty);
+        guilty.evidence.iter().all(|edit| edit.is_undone_by(&since))
+    }
+
+    /// How the commit of this `age` differs from the failed files.
+    fn edits_since(&self, age: usize, guilty: &GuiltyCommits) -> Vec<CommitEdit> {
         let mut since = Vec::new();
         for (file, failed) in &guilty.files {
             if let Some(last) = self.commits[age..].iter().find_map(|commit| commit.files.as_ref()?.get(file)) {
                 since.extend(edits_between(file, &failed.after, &last.after));
             }
         }
-        guilty.evidence.iter().all(|edit| edit.is_undone_by(&since))
+        since
     }
 
     /// One of several commits behind a `change` that was undone after the version had `appeared`.

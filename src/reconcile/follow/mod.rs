@@ -295,7 +295,8 @@ impl Controller {
                 // Only its own values can link a commit to such a version.
                 Ok(GuiltyCommits { is_inferred: true, .. }) | Err(_) if overrides.is_some() => {}
                 Ok(guilty) => {
-                    if history.is_undone(&guilty) {
+                    // A fix after the revert can repeat a part of the version, but not all of it.
+                    if history.is_undone(&guilty) || record.is_reverted() && history.has_changed(&guilty) {
                         undone.extend_from_slice(&guilty.commits);
                     }
                     cause.get_or_insert(guilty.commits);

@@ -199,6 +199,7 @@ fn a_bad_release_with_a_new_version_of_the_chart_is_reverted() {
     // A fix takes the number of the reverted version, whose label the Deployment still has.
     let fix = push_chart(&mut test, "1.0.1", "brief", "kind");
     test.assert_result(&fix, "Pending");
+    test.assert_status(AgentHealth::Progressing, "to deploy the revert commit");
     upgrade(&mut test, "bot-1.0.1");
     test.run_for(400);
     test.assert_result(&fix, "Live(");
