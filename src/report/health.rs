@@ -21,7 +21,7 @@ impl AgentStatus {
     }
 
     /// Serin records the end of a rollout first, and then writes the conditions that follow.
-    fn has_conditions_of_rollout(&self) -> bool {
+    pub(super) fn has_conditions_of_rollout(&self) -> bool {
         self.conditions
             .iter()
             .any(|condition| known(&condition.kind) == Some(ConditionType::RolloutActive) && condition.status == "True")

@@ -57,8 +57,10 @@ impl AgentStatus {
     /// The [`Self::last_rejection`], unless a newer release or error has followed it.
     pub(crate) fn current_rejection(&self) -> Option<&RejectedCandidate> {
         let rejected = self.last_rejection()?;
+        // For a few seconds after a rollout, the verdict is still that of the rollout.
+        let verdict = self.verdict().filter(|_| self.rollout.is_some() || !self.has_conditions_of_rollout());
         let has_newer_problem = self.health() == AgentHealth::Invalid
-            || self.verdict().is_some_and(|verdict| is_newer_than_rollback(verdict.cause));
+            || verdict.is_some_and(|verdict| is_newer_than_rollback(verdict.cause));
         let has_newer_release =
             self.deploy_record().is_some_and(|record| record.has_moved_on_from(&rejected.candidate.digest));
         (!has_newer_problem && !has_newer_release).then_some(rejected)
