@@ -232,7 +232,8 @@ impl Controller {
         match deploy_state {
             DeployState::Settling { manifest, until } => {
                 next.later.push((again, until));
-                if seen.is_new() || seen.has_new_chart_label() {
+                // A failed fetch wakes the agent, and is repeated anyway.
+                if (seen.is_new() || seen.has_new_chart_label()) && source.remote.fetch_failure().is_none() {
                     // The tool may have fetched a commit before Serin.
                     next.now.push(Task::Fetch(source.options.name.clone()));
                 }
