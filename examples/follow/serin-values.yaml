@@ -6,4 +6,4 @@ settings:
       repo: https://git.example.com/team/config.git
       path: serin
       revertPaths: [apps]
-      serviceAccounts: [assistant]
+      serviceAccounts: [FromFollowedDeployment]

@@ -83,7 +83,8 @@ const SETTINGS: &[(&str, &[Setting])] = &[
         setting("sources[].namespaces", Shared, "run diff check preview", "--allow-namespace NAME...", "",
             "Namespace that the source may use; can be repeated [default: all except kube-* and Serin's namespace]"),
         setting("sources[].serviceAccounts", Shared, "run diff check preview", "--allow-service-account NAME...", "",
-            "ServiceAccount that agents may run as, in addition to their own; can be repeated"),
+            "ServiceAccount that agents may run as, in addition to their own; can be repeated. FromFollowedDeployment allows \
+             the one that a followed Deployment names"),
         setting("sources[].serviceAccount", Shared, "run", "--service-account NAME", "",
             "ServiceAccount whose permissions limit the source: NAME, in the namespace of each object, or NAMESPACE/NAME \
              [default: Serin's permissions]"),

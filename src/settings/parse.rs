@@ -9,6 +9,7 @@ use jiff::Timestamp;
 use super::validated::{LogFormat, LogLevel};
 use crate::api::duration::parse_duration;
 use crate::api::preset::Preset;
+use crate::api::workload::FOLLOWED_ACCOUNTS;
 use crate::ids::{BranchName, CommitSha, SourceName, TenantAccount, TreePath};
 use crate::manifest::{KindRule, OnEdit};
 use crate::spelling::did_you_mean;
@@ -127,6 +128,15 @@ pub(crate) fn parse_account_name(text: &str) -> Parsed<String> {
         true => Ok(text.to_owned()),
         false => Err(Invalid::new("must be the name of a ServiceAccount")),
     }
+}
+
+/// An entry of `serviceAccounts`.
+pub(crate) fn parse_allowed_account(text: &str) -> Parsed<String> {
+    if text == FOLLOWED_ACCOUNTS {
+        return Ok(text.to_owned());
+    }
+    parse_account_name(text)
+        .map_err(|_| Invalid::new(format!("must be the name of a ServiceAccount, or {FOLLOWED_ACCOUNTS}")))
 }
 
 /// `NAME` or `NAMESPACE/NAME` of a ServiceAccount.

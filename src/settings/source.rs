@@ -8,7 +8,7 @@ use super::host::resolve_host;
 use super::list::{Scope, Setting};
 use super::options::{SourceOptions, signed};
 use super::parse::{
-    Invalid, Parsed, parse_account_name, parse_bool, parse_branch, parse_commit, parse_directory, parse_email,
+    Invalid, Parsed, parse_allowed_account, parse_bool, parse_branch, parse_commit, parse_directory, parse_email,
     parse_kind_rule, parse_label, parse_on_edit, parse_percent, parse_preset, parse_seconds, parse_source_name,
     parse_tag, parse_tenant_account, parse_text, parse_variable_name,
 };
@@ -161,7 +161,7 @@ fn resolve_options(resolver: &mut Resolver<'_>, given: &GivenSettings, cluster: 
     let kinds = resolver.list(given, "sources[].kinds", parse_kind_rule);
     let build = resolve_recipe(resolver, given, build, &kinds);
     let namespaces = resolver.namespaces(given, "sources[].namespaces");
-    let service_accounts = resolver.list(given, "sources[].serviceAccounts", parse_account_name);
+    let service_accounts = resolver.list(given, "sources[].serviceAccounts", parse_allowed_account);
     SourceOptions {
         tenant: resolver.optional(given, "sources[].serviceAccount", parse_tenant_account),
         rules: Rules {

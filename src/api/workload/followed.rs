@@ -58,6 +58,10 @@ impl WorkloadKind for FollowedDeployment {
     }
 }
 
+/// In a source's `serviceAccounts`, this allows the account in the template of a followed
+/// Deployment. It has capital letters, so no ServiceAccount has this name.
+pub(crate) const FOLLOWED_ACCOUNTS: &str = "FromFollowedDeployment";
+
 /// The key of the Deployment or StatefulSet that an agent follows. Both have the same name.
 pub(crate) fn followed_deployment(agent: &Object) -> Option<ObjectKey> {
     match VersionSource::of(agent) {

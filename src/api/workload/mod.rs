@@ -39,7 +39,9 @@ pub(crate) use deployment::{
 pub(crate) use floating_tags::{
     ImagePins, floating_tags, has_pulled, helper_tags, third_party_tags, unpinnable_images,
 };
-pub(crate) use followed::{STABLE_SUFFIX, followed_deployment, has_traffic_gate, referenced_kind, revert_paths};
+pub(crate) use followed::{
+    FOLLOWED_ACCOUNTS, STABLE_SUFFIX, followed_deployment, has_traffic_gate, referenced_kind, revert_paths,
+};
 pub(crate) use in_place::{STATEFUL_SET, TESTED_KINDS, checks_release};
 pub(crate) use mode::RolloutMode;
 pub(crate) use pod_template::{

@@ -15,7 +15,10 @@ use crate::api::names::{
 use crate::api::references::read_by_pods;
 use crate::api::version::content::{ContentItem, VersionContent, original_of, references_to_content};
 use crate::api::version::{Edit, OnEdit, Version, annotate_pods, maintains_stable};
-use crate::api::workload::{RestartMarkers, RolloutMode, WORKLOAD, as_agent, pod_source, with_original_pull_policy};
+use crate::api::workload::{
+    FOLLOWED_ACCOUNTS, RestartMarkers, RolloutMode, WORKLOAD, account_of, as_agent, pod_source,
+    with_original_pull_policy,
+};
 use crate::manifest::rules::Rules;
 use crate::manifest::syntax::node::{Content, Node};
 use crate::manifest::syntax::source_text::Position;
@@ -67,8 +70,12 @@ pub(crate) fn check_canaries(deployment: &Object, around: &[Arc<Object>], rules:
             claim.key()
         ));
     }
+    let mut rules = rules.clone();
+    if rules.service_accounts.iter().any(|allowed| allowed == FOLLOWED_ACCOUNTS) {
+        rules.service_accounts.extend(account_of(&deployment.spec()["template"]).map(str::to_owned));
+    }
     let no_file = Node { at: Position::START, content: Content::Null };
-    if let Some(error) = check_part(&as_template(deployment), &no_file, rules).into_iter().next() {
+    if let Some(error) = check_part(&as_template(deployment), &no_file, &rules).into_iter().next() {
         let hint = error.hint.as_deref().unwrap_or("remove it");
         return Err(format!("{}: {}: {}; {hint}", deployment.key(), error.field, error.message));
     }

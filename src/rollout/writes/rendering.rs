@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::api::conditions::{ConditionType, Reason};
 use crate::api::version::{ACCOUNT, FIELDS};
-use crate::api::workload::adopts_objects;
+use crate::api::workload::{FOLLOWED_ACCOUNTS, Workload, account_of, adopts_objects, followed_deployment, pod_source};
 use crate::api::{DEFAULT_ROLE, names};
 use crate::apply::omitted_fields;
 use crate::object::{Kind, Object, ObjectKey};
@@ -17,7 +17,7 @@ use crate::rollout::input::git::{AgentOrigin, ManifestStatus};
 use crate::rollout::input::version::{AgentVersion, UnresolvedReference};
 use crate::rollout::routing::istio::mesh::{is_in_use, mesh_routing};
 use crate::workload::of_deployment::{DeploymentInputs, render_workload};
-use crate::workload::{self, AgentSide, Inputs, RenderError, ResolvedProvider};
+use crate::workload::{self, AgentSide, Inputs, RenderError, ResolvedProvider, WorkloadSettings};
 
 /// How long a pod of a candidate is ready before routes may send traffic to it. Proxies can learn
 /// of a new weight before they learn of a new pod.
@@ -71,7 +71,7 @@ pub(crate) fn render(
             progress_deadline_seconds: deadline,
             min_ready_seconds: min_ready,
         };
-        return Ok(render_workload(&with_version, inputs, &agent.world.settings)?);
+        return Ok(render_workload(&with_version, inputs, &settings_for(agent, &with_version))?);
     };
     check_access(agent)?;
     let credential =
@@ -108,6 +108,25 @@ pub(crate) fn render(
         workload::bind_accounts(binding, &agent.world.agent, other_accounts(agent), &agent.world.settings);
     }
     Ok(objects)
+}
+
+/// The settings, which also allow the account of a followed `version` if the source says so.
+fn settings_for<'a>(agent: &AgentContext<'a>, version: &Object) -> Cow<'a, WorkloadSettings> {
+    let settings = agent.world.settings.as_ref();
+    if !settings.service_accounts.contains(FOLLOWED_ACCOUNTS) || followed_deployment(version).is_none() {
+        return Cow::Borrowed(settings);
+    }
+    let template = pod_source(version).template().map(Workload::template);
+    let templates = if agent.is_synced() {
+        Vec::from_iter(&template)
+    } else {
+        // An editor of AgentRuntimes can have written this spec, so it gets no new account.
+        let running = [AgentSide::Stable, AgentSide::Candidate].map(|side| agent.live_template(side));
+        running.into_iter().filter(|template| !template.is_null()).collect()
+    };
+    let mut settings = settings.clone();
+    settings.service_accounts.extend(templates.into_iter().filter_map(account_of).map(str::to_owned));
+    Cow::Owned(settings)
 }
 
 /// The live agent with `version` in its spec, as it will be after a promotion.
