@@ -63,6 +63,12 @@ impl TurnMemory {
         }
     }
 
+    /// Whether the agent has remembered a turn that a conversation with these `fields` sends once.
+    pub(super) fn is_on_server(&self, fields: &Value) -> bool {
+        let sends_history = fields["protocol"] == "openai" || fields.to_string().contains("{{history}}");
+        *self == Self::Kept && !sends_history
+    }
+
     /// `fields` are the settings of the tested conversation.
     pub(super) fn describe(&self, fields: &Value) -> String {
         match self {

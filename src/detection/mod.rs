@@ -69,6 +69,8 @@ pub(crate) enum DetectionError {
 }
 
 pub(crate) struct DetectedProtocol {
+    /// Whether it remembers a turn that the next request does not repeat.
+    pub(crate) keeps_conversations: bool,
     /// Whether no test of its memory has ended with an error.
     pub(crate) answers_two_turns: bool,
     /// The fields of `conversation` that say how to talk to the agent.
@@ -95,9 +97,10 @@ impl Detection<'_> {
         if detected.is_none() {
             detected = ProtocolSearch::new(self, self.client(&Value::Null)?).run().await?;
         }
-        if let Some(DetectedProtocol { fields, client, answers_two_turns, .. }) = &mut detected {
+        if let Some(DetectedProtocol { fields, client, answers_two_turns, keeps_conversations, .. }) = &mut detected {
             let memory = client.test_memory(fields).await;
             (self.note)(&memory.describe(fields));
+            *keeps_conversations = memory.is_on_server(fields);
             *answers_two_turns = !matches!(memory, TurnMemory::Unknown(_));
         }
         Ok(detected)
@@ -131,7 +134,8 @@ impl Detection<'_> {
         }
         let Some((fields, memory)) = best else { return Err(DetectionError::Unanswered { advice: search.advice() }) };
         (self.note)(&memory.describe(&fields));
-        Ok(DetectedProtocol { answers_two_turns, ..search.detected(fields, None) })
+        let keeps_conversations = memory.is_on_server(&fields);
+        Ok(DetectedProtocol { answers_two_turns, keeps_conversations, ..search.detected(fields, None) })
     }
 
     /// Confirms the `fields` of an existing test.

@@ -35,7 +35,7 @@ impl<'a> ProtocolSearch<'a> {
     }
 
     pub(super) fn detected(self, fields: Value, choice: Option<String>) -> DetectedProtocol {
-        DetectedProtocol { answers_two_turns: true, fields, choice, client: self.client }
+        DetectedProtocol { answers_two_turns: true, keeps_conversations: false, fields, choice, client: self.client }
     }
 
     pub(super) async fn run(mut self) -> Result<Option<DetectedProtocol>, DetectionError> {

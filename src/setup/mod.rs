@@ -5,7 +5,7 @@
 //! | File | Contents |
 //! |---|---|
 //! | `files`, `layout`, `repository` | what the repository has |
-//! | `revert_paths`, `replica_key`, `chart_trial` | the evidence for what `--follow` proposes |
+//! | `revert_paths`, `replica_key`, `environments`, `chart_trial` | the evidence for what `--follow` proposes |
 //! | `agent`, `in_place`, `quality_gate`, `istio` | the generated manifests |
 //! | `values`, `source`, `policies` | Serin's Helm values |
 //! | `advice` | the next steps |
@@ -13,6 +13,7 @@
 pub(crate) mod advice;
 pub(crate) mod agent;
 mod chart_trial;
+pub(crate) mod environments;
 pub(crate) mod files;
 pub(crate) mod in_place;
 pub(crate) mod istio;

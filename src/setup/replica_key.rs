@@ -1,12 +1,15 @@
 //! Finds the value that scales a Deployment to zero, and nothing else.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 use serde_json::{Value, json};
 
 use super::chart_trial::ChartTrial;
+use super::environments::DeployedApp;
 use super::layout::{below, is_in};
 use super::repository::{TeamRepository, has_live_image};
+use super::revert_paths::release_name;
 use crate::ids::TreePath;
 use crate::object::fields::{changed_keys, dotted, put};
 use crate::object::{Object, ObjectKey, items};
@@ -15,6 +18,7 @@ use crate::object::{Object, ObjectKey, items};
 const INLINE_VALUES: [&str; 2] = ["/spec/values", "/spec/source/helm/valuesObject"];
 
 /// Helm values in one file.
+#[derive(Clone)]
 struct ValuesLayer<'a> {
     file: &'a TreePath,
     /// Their JSON pointer in the document.
@@ -22,21 +26,63 @@ struct ValuesLayer<'a> {
     values: Value,
 }
 
+/// Where a team sets the replicas of its Deployment.
+pub(crate) struct ReplicaKey {
+    name: String,
+    /// `None`: the Helm values of the environment are unknown.
+    file: Option<TreePath>,
+    /// Everything that reads the file, if that is more than this app.
+    pub(crate) shared_by: BTreeSet<String>,
+}
+
+impl fmt::Display for ReplicaKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.file {
+            Some(file) => write!(f, "`{}` in {file}", self.name),
+            None => write!(f, "`{}` in the Helm values of this environment", self.name),
+        }
+    }
+}
+
 impl TeamRepository<'_> {
-    /// Such as "`replicaCount` in chart/values.yaml". `None`: no key in `paths` is certain. The
-    /// `unconfirmed` paths may override them.
+    /// `None`: no key in `paths` is certain. The `unconfirmed` paths may override them.
     pub(crate) fn replica_key(
         &self,
-        deployment: &Object,
+        app: &DeployedApp<'_>,
         paths: &BTreeSet<String>,
         unconfirmed: &BTreeSet<String>,
-    ) -> Option<String> {
+    ) -> Option<ReplicaKey> {
         let mut charts = paths.iter().filter(|path| self.is_chart(path)).peekable();
         if charts.peek().is_none() {
-            let [key] = &self.keys_in_manifests(deployment, paths)[..] else { return None };
-            return self.keys_in_manifests(deployment, unconfirmed).is_empty().then(|| key.clone());
+            return self.key_in_manifests(app, paths, unconfirmed);
         }
-        charts.find_map(|chart| self.key_in_values(&ChartTrial { team: self, chart, deployment }, paths, unconfirmed))
+        let deployment = app.deployment;
+        charts.find_map(|chart| {
+            self.key_in_values(app, &ChartTrial { team: self, chart, deployment }, paths, unconfirmed)
+        })
+    }
+
+    fn key_in(&self, file: &TreePath, name: String, app: &DeployedApp<'_>) -> ReplicaKey {
+        ReplicaKey { name, file: Some(file.clone()), shared_by: self.sharing(file, app) }
+    }
+
+    /// The only place that sets the replicas, unless it is shared and the app has its own overlay.
+    fn key_in_manifests(
+        &self,
+        app: &DeployedApp<'_>,
+        paths: &BTreeSet<String>,
+        unconfirmed: &BTreeSet<String>,
+    ) -> Option<ReplicaKey> {
+        let mut keys = self.keys_in_manifests(app, paths);
+        let others = self.keys_in_manifests(app, unconfirmed);
+        let is_known = !keys.is_empty() || !others.is_empty();
+        let only = if keys.len() == 1 && others.is_empty() { keys.pop() } else { None };
+        if !is_known || only.as_ref().is_some_and(|key| key.shared_by.is_empty()) {
+            return only;
+        }
+        let overlay = self.own_overlay(app, self.own_release(app).as_ref());
+        let name = format!("replicas[{}].count", app.deployment.name());
+        overlay.map(|file| self.key_in(&file, name, app)).or(only)
     }
 
     /// The errors of Helm for the charts among `paths`.
@@ -57,7 +103,8 @@ impl TeamRepository<'_> {
     }
 
     /// The places that have the name and the replicas of the Deployment.
-    fn keys_in_manifests(&self, deployment: &Object, paths: &BTreeSet<String>) -> Vec<String> {
+    fn keys_in_manifests(&self, app: &DeployedApp<'_>, paths: &BTreeSet<String>) -> Vec<ReplicaKey> {
+        let deployment = app.deployment;
         let name = deployment.name();
         let replicas = &deployment.spec()["replicas"];
         let mut keys = Vec::new();
@@ -65,10 +112,10 @@ impl TeamRepository<'_> {
             for document in self.documents(file) {
                 let is_named = document["kind"] == "Deployment" && document["metadata"]["name"] == name;
                 if (is_named || has_live_image(&document, deployment)) && document["spec"]["replicas"] == *replicas {
-                    keys.push(format!("`spec.replicas` in {file}"));
+                    keys.push(self.key_in(file, "spec.replicas".to_owned(), app));
                 }
                 if items(&document["replicas"]).any(|entry| entry["name"] == name && entry["count"] == *replicas) {
-                    keys.push(format!("`replicas[{name}].count` in {file}"));
+                    keys.push(self.key_in(file, format!("replicas[{name}].count"), app));
                 }
             }
         }
@@ -78,38 +125,82 @@ impl TeamRepository<'_> {
     /// The key with which the chart renders 0 replicas for the Deployment, and for nothing else.
     fn key_in_values(
         &self,
+        app: &DeployedApp<'_>,
         trial: &ChartTrial<'_>,
         paths: &BTreeSet<String>,
         unconfirmed: &BTreeSet<String>,
-    ) -> Option<String> {
-        let is_override = |layer: &ValuesLayer<'_>| {
-            let is_of_chart = self.is_chart(&self.unit_of(layer.file)) || is_in(layer.file.as_str(), trial.chart);
-            !is_of_chart || self.values.contains(&layer.file.to_string())
-        };
-        let (overrides, mut others): (Vec<_>, Vec<_>) =
-            self.files_in(paths).flat_map(|file| self.values_in(file)).partition(is_override);
-        others.extend(self.files_in(unconfirmed).flat_map(|file| self.values_in(file)));
-        let all = || overrides.iter().chain(&others);
-        let mut values = Vec::from_iter(overrides.iter().map(|layer| layer.values.clone()));
+    ) -> Option<ReplicaKey> {
+        let possible = paths | unconfirmed;
+        let mut all = Vec::from_iter(self.files_in(&possible).flat_map(|file| self.values_in(file)));
+        let own = self.own_layers(app, trial, paths, &all);
+        let mut values = Vec::from_iter(own.iter().map(|layer| layer.values.clone()));
         // With an autoscaler, most charts omit the replicas. The next steps say to remove it.
-        if all().any(|layer| layer.values["autoscaling"]["enabled"] == true) {
+        if all.iter().chain(&own).any(|layer| layer.values["autoscaling"]["enabled"] == true) {
             values.push(json!({"autoscaling": {"enabled": false}}));
         }
-        let keys = all().flat_map(|layer| changed_keys(&layer.values, &json!({}))).map(|key| key.pointer);
-        let keys = BTreeSet::from_iter(keys.filter(|key| key.to_lowercase().contains("replica")));
+        let keys = all.iter().chain(&own).flat_map(|layer| changed_keys(&layer.values, &json!({})));
+        let keys =
+            BTreeSet::from_iter(keys.map(|key| key.pointer).filter(|key| key.to_lowercase().contains("replica")));
         let key = keys.into_iter().find(|key| scales_only_deployment(trial, &values, key))?;
 
-        // Name the chart's `values.yaml` only if no other file may override it.
-        let places = if overrides.is_empty() { &others } else { &overrides };
-        if let [only] = Vec::from_iter(places.iter().filter(|layer| layer.values.pointer(&key).is_some()))[..]
-            && (!overrides.is_empty()
-                || unconfirmed.is_empty() && only.file.as_str() == below(trial.chart, "values.yaml"))
-            && only.values.pointer(&key) == trial.deployment.at("/spec/replicas")
-            && trial.gives_live_image(&values)
-        {
-            return Some(format!("`{}` in {}", dotted(&format!("{}{key}", only.prefix)), only.file));
+        // The chart's `values.yaml` is a place only if no other file may override it.
+        all.retain(|layer| self.may_be_values(layer.file, trial.chart));
+        let is_alone = own.is_empty() && all.iter().all(|layer| self.is_chart_values(layer.file));
+        let layers = if is_alone { &all } else { &own };
+        // A value in an earlier layer would have no effect.
+        let winning = layers.iter().rposition(|layer| layer.values.pointer(&key).is_some());
+        let is_live = winning.is_none_or(|at| layers[at].values.pointer(&key) == trial.deployment.at("/spec/replicas"));
+        let mut places = Vec::new();
+        if is_live && trial.gives_live_image(&values) {
+            for layer in &layers[winning.unwrap_or(0)..] {
+                let place = self.key_in(layer.file, dotted(&format!("{}{key}", layer.prefix)), app);
+                places.push((place.shared_by.is_empty(), layer.prefix.is_empty(), place));
+            }
         }
-        Some(format!("`{}` in the Helm values of this environment", dotted(&key)))
+        // Of equal places, this takes the last.
+        let best = places.into_iter().max_by_key(|(is_own, is_values_file, _)| (*is_own, *is_values_file));
+        let unknown = || ReplicaKey { name: dotted(&key), file: None, shared_by: BTreeSet::new() };
+        Some(best.map_or_else(unknown, |(.., place)| place))
+    }
+
+    /// The values that the app adds to those of the chart, of which the last wins. Without a release
+    /// that names them, they are the only ones in `paths`, or those with the name of the environment.
+    fn own_layers<'f>(
+        &'f self,
+        app: &DeployedApp<'_>,
+        trial: &ChartTrial<'_>,
+        paths: &BTreeSet<String>,
+        all: &[ValuesLayer<'f>],
+    ) -> Vec<ValuesLayer<'f>> {
+        let release = self.own_release(app);
+        let mut layers = Vec::new();
+        for path in self.values_files(release.as_ref()) {
+            let Some((file, _)) = self.yaml.get_key_value(&TreePath::new(path)) else { continue };
+            let empty = || ValuesLayer { file, prefix: "", values: json!({}) };
+            layers.push(self.values_in(file).pop().unwrap_or_else(empty));
+        }
+        let defining = release.and_then(|release| release.file);
+        layers.extend(all.iter().filter(|layer| Some(layer.file) == defining.as_ref()).cloned());
+        if !layers.is_empty() {
+            return layers;
+        }
+        let mut found = all.to_vec();
+        found.retain(|layer| self.may_be_values(layer.file, trial.chart) && !self.is_chart_values(layer.file));
+        let is_confirmed = |layer: &ValuesLayer<'_>| paths.contains(layer.file.as_str());
+        if found.iter().any(is_confirmed) {
+            found.retain(is_confirmed);
+        } else {
+            found.retain(|layer| names_environment(layer.file, trial));
+        }
+        if found.len() == 1 { found } else { Vec::new() }
+    }
+
+    /// Whether Helm can get a `file` as the values of a `chart`. Its `ci` directory is for tests.
+    fn may_be_values(&self, file: &TreePath, chart: &str) -> bool {
+        let is_part =
+            ["Chart.yaml", "templates", "charts", "ci"].iter().any(|name| is_in(file.as_str(), &below(chart, name)));
+        let unit = self.unit_of(file);
+        !is_part && (unit == chart || !self.is_chart(&unit))
     }
 
     fn files_in(&self, paths: &BTreeSet<String>) -> impl Iterator<Item = &TreePath> {
@@ -127,6 +218,15 @@ impl TeamRepository<'_> {
         };
         self.documents(file).into_iter().filter_map(layer).collect()
     }
+}
+
+/// Whether the path of a `file` has a word of the app's namespace or release that the chart's lacks.
+fn names_environment(file: &TreePath, trial: &ChartTrial<'_>) -> bool {
+    fn words(text: &str) -> BTreeSet<&str> {
+        text.split(|letter: char| !letter.is_ascii_alphanumeric()).collect()
+    }
+    let environment = format!("{} {}", trial.deployment.namespace(), release_name(trial.deployment));
+    !(&words(file.as_str()) - &words(trial.chart)).is_disjoint(&words(&environment))
 }
 
 /// Compares the objects with 1 and with 0 at the JSON pointer `key`.

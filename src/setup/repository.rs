@@ -25,6 +25,12 @@ impl TeamRepository<'_> {
         self.yaml.contains_key(&TreePath::new(below(directory, CHART_FILE)))
     }
 
+    /// The file of the kustomization in a `directory`.
+    pub(crate) fn kustomization_in(&self, directory: &str) -> Option<TreePath> {
+        let mut files = KUSTOMIZATION_FILES.iter().map(|name| TreePath::new(below(directory, name)));
+        files.find(|file| self.yaml.contains_key(file))
+    }
+
     /// The directory of the chart or the kustomization that has a `file`, or else the file.
     pub(crate) fn unit_of(&self, file: &TreePath) -> String {
         let is_unit = |directory: &&str| {

@@ -83,9 +83,7 @@ impl TeamRepository<'_> {
 
     /// The files that define the Application or the HelmRelease, and the local paths that it names.
     fn of_release(&self, deployment: &Object, live: Option<&Object>) -> BTreeSet<String> {
-        let key = DeployTool::of(deployment).and_then(|tool| tool.into_keys().pop());
-        let name =
-            key.as_ref().map(|it| it.name.as_str()).or(deployment.label(AGENT_LABEL)).unwrap_or(deployment.name());
+        let name = &*release_name(deployment);
         let is_release = |it: &Value| {
             ["Application", "HelmRelease"].iter().any(|kind| it["kind"] == *kind) && it["metadata"]["name"] == name
         };
@@ -215,6 +213,12 @@ impl TeamRepository<'_> {
     }
 }
 
+/// The name that the Application or the HelmRelease of a `deployment` has, or probably has.
+pub(super) fn release_name(deployment: &Object) -> String {
+    let key = DeployTool::of(deployment).and_then(|tool| tool.into_keys().pop());
+    key.map_or_else(|| deployment.label(AGENT_LABEL).unwrap_or(deployment.name()).to_owned(), |key| key.name)
+}
+
 /// The release among the `live` objects that applies an `object`.
 pub(crate) fn release_of<'a>(object: &Object, live: &'a [Arc<Object>]) -> Option<&'a Object> {
     let is_it =
@@ -243,7 +247,7 @@ fn config_map_files(file: &TreePath, document: &Value, key: &ObjectKey, live: Op
 }
 
 /// The charts and values files in the `spec` of an Application or a HelmRelease.
-fn local_paths(spec: &Value) -> Vec<String> {
+pub(super) fn local_paths(spec: &Value) -> Vec<String> {
     fn texts(list: &Value) -> impl Iterator<Item = &str> {
         items(list).filter_map(Value::as_str)
     }

@@ -9,14 +9,15 @@ use serde_json::{Value, json};
 use super::SetupError;
 use super::files::PlannedFile;
 use super::source::NewSource;
+use crate::api::workload::FOLLOWED_ACCOUNTS;
 use crate::decision::edit::{edit_document, read_documents};
 use crate::git::checkout::MAIN_BRANCH;
 use crate::git::{RepoAddress, is_same_repository};
 use crate::ids::TreePath;
 use crate::manifest::kind_name;
 use crate::manifest::rules::Rules;
-use crate::object::Kind;
 use crate::object::fields::slot;
+use crate::object::{Kind, items};
 use crate::settings::parse_kind_rule;
 
 /// It is hidden, so that no source takes it for a manifest.
@@ -141,6 +142,11 @@ impl SerinValues {
             let names = Vec::from_iter(refused.map(kind_name));
             self.extend_list(source, "kinds", &names);
         }
+    }
+
+    /// Whether a release of a followed Deployment may name any ServiceAccount.
+    pub(crate) fn allows_followed_accounts(&self, source: &ListedSource) -> bool {
+        items(self.list(source, "serviceAccounts")).any(|allowed| allowed == FOLLOWED_ACCOUNTS)
     }
 
     /// Lets Serin find and read the objects of Flux or Argo CD in these `namespaces`.

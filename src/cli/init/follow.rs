@@ -10,13 +10,16 @@ use super::InitArgs;
 use super::choice::{choose_deployment, choose_paths, choose_service};
 use super::plan::{InitPlan, PlannedCheck};
 use super::quality_gate::{RunningApp, TestSubject};
-use super::surroundings::{is_serin_absent, read_live, source_of_clone, tool_namespaces, with_mesh_of_repository};
+use super::surroundings::{
+    is_serin_absent, read_all_releases, read_live, source_of_clone, tool_namespaces, with_mesh_of_repository,
+};
 use super::{rerun, to_in_place};
 use crate::api::deploy_tool::DeployTool;
 use crate::api::names::{REVISION_ANNOTATION, WORKLOAD_LABEL};
 use crate::api::siblings::workload_name;
 use crate::api::workload::{
-    AUTOSCALER_KINDS, RolloutMode, STATEFUL_SET, account_of, floating_tags, service_key, stable_name, unpinnable_images,
+    AUTOSCALER_KINDS, FOLLOWED_ACCOUNTS, RolloutMode, STATEFUL_SET, account_of, floating_tags, service_key,
+    stable_name, unpinnable_images,
 };
 use crate::cli::common::connect::connection;
 use crate::cli::common::exit::{ExitStatus, Failure, usage};
@@ -30,16 +33,22 @@ use crate::object::{ImageRef, Kind, Object, ObjectKey};
 use crate::settings::{Environment, GivenSettings};
 use crate::setup::advice::{helm_arguments, install_steps, pre_stop_note, two_version_notes};
 use crate::setup::agent::{RolloutPace, SCALED_PODS, agent_files, first_share};
+use crate::setup::environments::DeployedApp;
 use crate::setup::files::{PlannedFile, file_with, in_directory, kinds_in, plain_objects, refuse_existing};
 use crate::setup::istio::IngressSetup;
 use crate::setup::layout::{OWN_DIRECTORY, below, files_in};
 use crate::setup::policies::bypass_policies;
+use crate::setup::replica_key::ReplicaKey;
 use crate::setup::repository::{TeamRepository, image_of};
 use crate::setup::revert_paths::ProposedPaths;
 use crate::setup::source::{FIRST_SOURCE, NewSource};
 use crate::setup::values::{ListedSource, SerinValues, SourceNeeds, TokenAccess, VALUES_FILE};
 use crate::setup::{SetupError, in_place};
 use crate::text::{names_data_store, some_of};
+
+const NO_SPLIT: &str = "warning: the app keeps conversations on the server and has one replica, so splitting traffic \
+                        between two pods can lose them; the steps have no split, but each release replaces the pod \
+                        twice, so keep conversations in a database";
 
 pub(super) fn plan(
     args: &InitArgs,
@@ -84,7 +93,7 @@ pub(super) fn plan(
         None => values.add_source(NewSource {
             name: values.free_name(FIRST_SOURCE),
             path: values.free_path(OWN_DIRECTORY, &origin),
-            service_accounts: app.accounts.clone(),
+            service_accounts: if args.in_place { Vec::new() } else { vec![FOLLOWED_ACCOUNTS.to_owned()] },
             ..origin
         })?,
     };
@@ -126,18 +135,25 @@ pub(super) fn plan(
     } else {
         IngressSetup::find(&service_key(&app.joined), &neighbours.objects, &values)
     };
+    // An app with several replicas must already share its conversations between pods.
+    let must_not_split = app.pods == 1 && quality_gate.keeps_conversations;
     let pace = if args.in_place {
         RolloutPace::InPlace
     } else {
         RolloutPace::Canary {
-            share: first_share(app.pods.max(2)),
+            share: if must_not_split { None } else { first_share(app.pods.max(2)) },
             may_register_pods: args.rendered.is_some() || neighbours.may_register_pods(),
         }
     };
     let manifests = agent_files(&name, app.deployment, &app.workload()?, pace, &quality_gate.gate, &ingress);
 
     // 4. Let the source apply it.
-    values.allow(&source, &app.needs(&manifests));
+    let mut needs = app.needs(&manifests);
+    let allows_any_account = values.allows_followed_accounts(&source);
+    if allows_any_account {
+        needs.service_accounts.clear();
+    }
+    values.allow(&source, &needs);
     values.add_tool_namespaces(&source, &tool_namespaces(app.deployment, &neighbours.objects));
     // The chart adds the role by itself to a new release, and for `revertPaths`.
     if installed.is_some() && app.paths.is_empty() {
@@ -157,6 +173,15 @@ pub(super) fn plan(
     let mut notes = findings(app.deployment, &app.paths, access);
     if !args.in_place {
         notes.extend(canary_findings(app.deployment, app.autoscaler));
+    }
+    if !args.in_place && !allows_any_account {
+        notes.push(format!(
+            "Serin refuses a release with another ServiceAccount, and no pod can start if that release deletes the old one; \
+             to allow it, add {FOLLOWED_ACCOUNTS} to `serviceAccounts` in {VALUES_FILE}"
+        ));
+    }
+    if must_not_split && !args.in_place {
+        notes.push(NO_SPLIT.to_owned());
     }
     if !app.unconfirmed_paths.is_empty() {
         notes.push(format!(
@@ -207,7 +232,10 @@ pub(super) fn plan(
     let next_steps = if args.in_place {
         steps_in_place(app.deployment, &file, installation, access)
     } else {
-        let key = team.replica_key(app.deployment, &app.paths, &app.unconfirmed_paths);
+        let releases =
+            if args.rendered.is_none() { read_all_releases(app.deployment, given, environment) } else { Vec::new() };
+        let deployed = DeployedApp { deployment: app.deployment, live: &neighbours.objects, releases: &releases };
+        let key = team.replica_key(&deployed, &app.paths, &app.unconfirmed_paths);
         if key.is_none() {
             notes.extend(team.chart_failures(app.deployment, &(&app.paths | &app.unconfirmed_paths)));
         }
@@ -465,12 +493,23 @@ fn canary_findings(deployment: &Object, autoscaler: Option<&Object>) -> Vec<Stri
     found
 }
 
-fn how_to_scale_down(key: Option<String>, is_fixed: bool, deployment: &Object, autoscaler: Option<&Object>) -> String {
+fn how_to_scale_down(
+    key: Option<ReplicaKey>,
+    is_fixed: bool,
+    deployment: &Object,
+    autoscaler: Option<&Object>,
+) -> String {
     let autoscaler = autoscaler
         .map(|object| format!(", and remove {} (in most charts, `autoscaling.enabled: false`)", object.key()))
         .unwrap_or_default();
     match key {
-        Some(key) => format!("Set {key} to 0{autoscaler}."),
+        Some(key) if key.shared_by.is_empty() => format!("Set {key} to 0{autoscaler}."),
+        Some(key) => format!(
+            "Set {key} to 0{autoscaler}.\n   \
+             warning: this file is read by {}.\n   \
+             An app that Serin does not guard would lose its pods, so set the value for this environment only.",
+            some_of(&key.shared_by)
+        ),
         None if is_fixed => format!(
             "Set the replicas of {} to 0{autoscaler}.\n   \
              No value of the chart does that. Edit its template, or patch the Deployment with a Helm post-renderer.",

@@ -66,6 +66,26 @@ pub(super) fn is_serin_absent(given: &GivenSettings, environment: &Environment) 
     runtime.block_on(is_absent).unwrap_or(false)
 }
 
+/// All releases of the tool that applies a `deployment`. Empty if the user may not list them.
+pub(super) fn read_all_releases(
+    deployment: &Object,
+    given: &GivenSettings,
+    environment: &Environment,
+) -> Vec<Arc<Object>> {
+    let kind = match DeployTool::of(deployment) {
+        Some(DeployTool::Flux(release)) => release.kind,
+        // Helm has its releases in Secrets, but it also marks their Deployments.
+        Some(DeployTool::Helm) => Kind::DEPLOYMENT,
+        Some(DeployTool::ArgoCd(_)) | None => application_kind(),
+    };
+    let Ok(runtime) = single_thread_runtime() else { return Vec::new() };
+    let listed = with_cluster_timeout(async {
+        let cluster = connect(&connection(given, environment)).await?;
+        cluster.list(&kind, None).await.map_err(cluster_failure)
+    });
+    runtime.block_on(listed).unwrap_or_default()
+}
+
 /// The releases that apply these `deployments`, and their parents.
 async fn read_releases(cluster: &dyn ClusterReader, deployments: &[Arc<Object>]) -> Vec<Arc<Object>> {
     let mut namespaces = Vec::new();

@@ -3,8 +3,10 @@
 use std::fs::{self, File};
 use std::process::Command;
 
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
+use super::detection::LoggedApp;
 use super::init::{DEPLOYMENT, preview_of, repository};
 use crate::cli::program::{in_clone, on_terminal, run_with_input, serin_in};
 
@@ -123,6 +125,100 @@ fn init_names_a_value_only_if_the_chart_scales_just_the_deployment_with_it() {
 }
 
 #[test]
+#[ignore = "needs helm"]
+fn init_names_the_values_of_this_environment_and_warns_of_shared_ones() {
+    let template = DEPLOYMENT.replace("replicas: 4", "replicas: {{ .Values.replicaCount }}");
+    let chart = [
+        ("chart/Chart.yaml", "apiVersion: v2\nname: bot\nversion: 1.0.0\n"),
+        ("chart/values.yaml", VALUES),
+        ("chart/templates/bot.yaml", &template),
+        ("chart/values-prod.yaml", "model: large"),
+    ];
+    let application = |name: &str, files: &str| {
+        format!(
+            "kind: Application\nmetadata: {{name: {name}}}\nspec: {{source: {{path: chart, helm: {{valueFiles: [{files}]}}}}}}"
+        )
+    };
+    let own = application("assistant", "values.yaml, a.yaml, common.yaml");
+    let only_common = application("assistant", "common.yaml");
+    let prod = application("prod", "values-prod.yaml, common.yaml");
+    let set = "kind: ApplicationSet\nmetadata: {name: all}\n\
+               spec: {template: {spec: {source: {path: chart, helm: {valueFiles: [common.yaml, 'values-{{env}}.yaml']}}}}}";
+    let common = ("chart/common.yaml", "team: shop");
+    for (files, key, warning) in [
+        (&[("chart/values-shop.yaml", "model: small")][..], "chart/values-shop.yaml", None),
+        (&[("chart/values-shop.yaml", "model: small"), ("set.yaml", set)], "chart/values-shop.yaml", None),
+        (&[], "the Helm values of this environment", None),
+        (&[("own.yaml", &own), ("prod.yaml", &prod), ("chart/a.yaml", "# empty"), common], "chart/a.yaml", None),
+        (&[("own.yaml", &only_common), ("prod.yaml", &prod), common], "chart/common.yaml", Some("Application prod")),
+        (&[("own.yaml", &only_common), ("set.yaml", set), common], "chart/common.yaml", Some("ApplicationSet all")),
+    ] {
+        let text = init(&repository(&[&chart, files].concat()), DEPLOYMENT);
+        assert!(text.contains(&format!("Set `replicaCount` in {key} to 0.")), "{text}");
+        let found = text.lines().find(|line| line.contains("warning: this file is read by"));
+        assert!(
+            found.is_some() == warning.is_some() && found.unwrap_or_default().contains(warning.unwrap_or_default()),
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn init_names_the_overlay_of_this_environment_and_warns_of_a_shared_base() {
+    let overlay = |namespace: &str| format!("{{resources: [../base], namespace: {namespace}}}");
+    let base = [("base/kustomization.yaml", "resources: [bot.yaml]"), ("base/bot.yaml", DEPLOYMENT)];
+    let with_overlays = |namespace: &str| {
+        let overlays = [("a/kustomization.yaml", &*overlay(namespace)), ("b/kustomization.yaml", &*overlay("prod"))];
+        init(&repository(&[base, overlays].concat()), DEPLOYMENT)
+    };
+    let text = with_overlays("shop");
+    assert!(text.contains("Set `replicas[assistant].count` in a/kustomization.yaml to 0.\n   Push"), "{text}");
+    let text = with_overlays("staging");
+    assert!(
+        text.contains("base/bot.yaml to 0.\n   warning: this file is read by the kustomization ./a, the"),
+        "{text}"
+    );
+}
+
+#[test]
+fn init_allows_any_followed_account_only_in_a_new_source() {
+    let other = DEPLOYMENT.replace("assistant", "triage").replace("Token: false", "Token: true");
+    for (allowed, expected) in
+        [("FromFollowedDeployment", json!(["FromFollowedDeployment"])), ("ours", json!(["ours", "default"]))]
+    {
+        let directory = repository(&[]);
+        let file = directory.path().join(".serin-values.yaml");
+        init(&directory, DEPLOYMENT);
+        fs::write(&file, fs::read_to_string(&file).unwrap().replace("FromFollowedDeployment", allowed)).unwrap();
+        let text = init(&directory, &other);
+        let values: Value = serde_saphyr::from_str(&fs::read_to_string(&file).unwrap()).unwrap();
+        assert_eq!(values["settings"]["sources"][0]["serviceAccounts"], expected);
+        assert_eq!(text.contains("refuses a release with another ServiceAccount"), allowed == "ours", "{text}");
+    }
+}
+
+#[test]
+fn init_splits_no_traffic_for_one_pod_that_keeps_its_conversations() {
+    let app = LoggedApp::start(|earlier, request| {
+        let known = format!("{} {request}", earlier.last().map_or("", String::as_str));
+        (200, json!({"answer": if known.contains("reference number is") { known.as_str() } else { "Hi" }}).to_string())
+    });
+    let on_server = json!({"question": "Hi", "session_id": "a"});
+    let in_request = json!({"messages": [{"role": "user", "content": "Hi"}]});
+    for (replicas, body, is_split) in [(1, &on_server, false), (2, &on_server, true), (1, &in_request, true)] {
+        let directory = repository(&[]);
+        let url = format!("http://127.0.0.1:{}", app.server.port);
+        let curl = format!("curl {url}/talk --json '{body}'");
+        let rendered = DEPLOYMENT.replace("replicas: 4", &format!("replicas: {replicas}"));
+        let arguments = ["init", "--follow", "-n", "shop", "--url", &url, "--curl", &curl];
+        let (code, text) = with_rendered(&directory, &arguments, &rendered);
+        assert!(code == 0 && text.contains("remembers"), "{text}");
+        let agent = fs::read_to_string(directory.path().join("serin/shop/assistant.yaml")).unwrap();
+        assert_eq!([agent.contains("setWeight: 50"), !text.contains("can lose them")], [is_split; 2], "{text}{agent}");
+    }
+}
+
+#[test]
 fn init_names_the_example_for_the_verdict_that_fits_the_tool() {
     let flux = |group| format!("labels: {{{group}.toolkit.fluxcd.io/name: a, {group}.toolkit.fluxcd.io/namespace: a}}");
     for (marks, example) in [
@@ -219,12 +315,14 @@ fn a_preview_simulates_the_rendered_change_and_says_what_it_lacks() {
             .contains("changes of Deployment shop/assistant are not previewed")
     );
     let compare = ["preview", "--config=.serin-values.yaml", "--rendered-before=a.yaml"];
+    let by_name = [&compare[..], &["--allow-service-account=other"]].concat();
     for (arguments, rendered, code, words) in [
         (&compare[..], stable.replace("1.0.0", "2.0.0"), 0, "image assistant:2.0.0 (was 1.0.0)"),
         (&compare, stable.clone(), 0, "no rollout starts"),
         (&compare, DEPLOYMENT.to_owned(), 0, "not guarded"),
         (&compare[..2], stable.clone(), 0, "image assistant:1.0.0 (was current)"),
-        (&compare, stable.replace("Token: false", "Token: true"), 1, "ServiceAccount \"default\" is not allowed"),
+        (&compare, stable.replace("Token: false", "Token: true"), 0, "with other pod settings"),
+        (&by_name, stable.replace("Token: false", "Token: true"), 1, "ServiceAccount \"default\" is not allowed"),
     ] {
         let (found, text) = with_rendered(&directory, arguments, &rendered);
         assert!(found == code && text.contains(words), "{words}: {text}");

@@ -93,6 +93,8 @@ pub(super) struct TestSubject<'a> {
 
 pub(super) struct DiscoveredGate {
     pub(super) gate: QualityGate,
+    /// Whether the app has shown that it keeps conversations on the server.
+    pub(super) keeps_conversations: bool,
     pub(super) trial: Option<PendingTrial>,
 }
 
@@ -130,6 +132,7 @@ impl QualityGateArgs {
         let runtime = single_thread_runtime()?;
         let stable = runtime.block_on(search.protocol())?;
         let protocol = stable.as_ref().map(|stable| stable.detected.fields.clone());
+        let keeps_conversations = stable.as_ref().is_some_and(|stable| stable.detected.keeps_conversations);
         let mut gate = QualityGate { agent: subject.agent.clone(), protocol, errors: None, questions: None };
         if let Some(address) = &self.prometheus {
             check_address("--prometheus", address)?;
@@ -140,9 +143,11 @@ impl QualityGateArgs {
         if let Some(secret) = stable.as_ref().and_then(|stable| stable.new_secret.as_ref()) {
             curl::save_secret(secret)?;
         }
-        let Some((questions, drafts)) = drafted else { return Ok(DiscoveredGate { gate, trial: None }) };
+        let Some((questions, drafts)) = drafted else {
+            return Ok(DiscoveredGate { gate, keeps_conversations, trial: None });
+        };
         gate.questions = Some(questions);
-        Ok(DiscoveredGate { gate, trial: PendingTrial::new(runtime, search, stable, drafts) })
+        Ok(DiscoveredGate { gate, keeps_conversations, trial: PendingTrial::new(runtime, search, stable, drafts) })
     }
 
     /// Adds tests for the new rules of the prompt to a `file`, which a `conversation` runs.
