@@ -48,6 +48,8 @@ pub(crate) struct Safeguards {
     /// Whether Serin answers for the stable version that it holds back from another tool's release:
     /// it restarts, pins and tests that version, and replaces it if it cannot serve.
     pub(crate) maintains_stable: bool,
+    /// Whether a step ends although the candidate keeps pods or traffic that stable cannot take.
+    pub(crate) outlasts_stable: bool,
     /// Whether Istio routes use no subset between rollouts. Another team's rule can hide a subset.
     pub(crate) avoids_subsets: bool,
     /// Whether Serin's DestinationRule repeats the `trafficPolicy` of the rule that it hides.
@@ -93,6 +95,7 @@ impl Preset {
                 names_gaps: true,
                 registration_delay: REGISTRATION_DELAY,
                 maintains_stable: true,
+                outlasts_stable: true,
                 avoids_subsets: true,
                 keeps_traffic_policy: true,
             },

@@ -122,6 +122,10 @@ fn no_candidate_hint(status: Option<&AgentStatus>, undo: &str) -> String {
             format!("the rollback of {} is in progress; `serin status` shows its traffic", rollout.candidate_version)
         }
         (_, Some(advice)) => advice.to_owned(),
+        (Some(AgentStatus { rollout: Some(rollout), phase: PhaseName::Promoting, .. }), _) => format!(
+            "{} is being promoted; if its pods fail or are missing, deploy a fix, which replaces it after a minute; {undo}",
+            rollout.candidate_version
+        ),
         (Some(AgentStatus { rollout: None, last_outcome: Some(last), .. }), _)
             if last.outcome == RolloutOutcome::RolledBack =>
         {
@@ -209,6 +213,16 @@ mod tests {
         status.phase = PhaseName::RollingBack;
         for text in [no_candidate(status, "undo it").text().to_owned(), effect(plan(&ending))] {
             assert!(text.contains("is in progress") && !text.contains("undo"), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_promotion_cannot_be_aborted_but_a_fix_replaces_it() {
+        let mut promoted = agent("");
+        let status = promoted.status.as_mut().unwrap();
+        status.phase = PhaseName::Promoting;
+        for text in [no_candidate(status, "undo it").text().to_owned(), effect(plan(&promoted))] {
+            assert!(text.contains("deploy a fix, which replaces it") && text.contains("undo"), "{text}");
         }
     }
 

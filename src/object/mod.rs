@@ -5,6 +5,7 @@
 
 pub(crate) mod fields;
 mod image;
+pub(crate) mod quantity;
 mod selector;
 mod write;
 

@@ -10,6 +10,7 @@ use crate::api::workload::progress_deadline;
 use crate::api::{AgentRuntime, Pause, RollbackMode, Step};
 use crate::object::Object;
 use crate::rollout::Deployment;
+use crate::rollout::rules::pods::missing::PATIENCE;
 use crate::rollout::rules::waiting::WaitCause;
 use crate::rollout::state::PodProgress;
 use crate::rollout::state::active::{Phase, StepProgress};
@@ -44,6 +45,11 @@ pub(super) fn next_event(
     let (started_at, pods) = match &rollout.phase {
         Phase::Stepping(StepProgress { step_started_at, pods, .. }) => (*step_started_at, pods),
         Phase::AwaitingPromotion { since, pods, .. } => (*since, pods),
+        Phase::Promoting
+            if state.pods.standstill.is_some_and(|standstill| now >= after(standstill.since, PATIENCE)) =>
+        {
+            return event(None, "the promotion goes on when it gets its pods; to replace it, deploy a fix");
+        }
         Phase::Promoting => {
             return event(None, "traffic moves to stable, and the candidate's pods are deleted");
         }

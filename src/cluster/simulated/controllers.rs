@@ -206,13 +206,16 @@ fn sync(state: &mut ClusterState, key: &ObjectKey, now: Timestamp) {
     }
     let Some((live, uid)) = live.as_ref().zip(uid) else { return };
     let (spec, mut quota) = (DeploymentSpec::of(live), room::in_quota(state, &key.namespace));
+    let faults = PodFault::all(state, &key.namespace);
+    let of_fault = PodFault::of_template(&faults, &live.spec()["template"]).room(state, &key.namespace);
+    quota = quota.into_iter().chain(of_fault).min();
     let mut workload = state.workloads.remove(key).unwrap_or_else(|| DeploymentState::new(uid, now));
     if !spec.is_paused || workload.sets.is_empty() {
         workload.take_template(live, now);
     }
     workload.pods_mut().for_each(|pod| pod.advance(now));
     // Nodes are counted without this Deployment, whose pods come and go in each step.
-    let (faults, places) = (PodFault::all(state, &key.namespace), room::on_nodes(state));
+    let places = room::on_nodes(state);
     let (mut created, mut is_refused) = (0, false);
     let mut create = |set: &ReplicaSet, number| {
         is_refused = quota == Some(0);

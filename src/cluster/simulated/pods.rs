@@ -31,6 +31,8 @@ pub(super) struct PodFault {
     starts_in: u32,
     /// The reason with which its container waits for ever, such as `ImagePullBackOff`.
     waits: Option<String>,
+    /// How many of these pods a quota allows, as for a resource that only they request.
+    quota: Option<usize>,
     /// How long a deleted pod terminates.
     ends_in: u32,
     /// How a pod fails each time that it has been ready for `fails_after`.
@@ -67,6 +69,16 @@ impl PodFault {
     pub(super) fn all(state: &ClusterState, namespace: &str) -> Vec<Self> {
         let kind = Kind::from_api_version("simulation.serin.dev/v1alpha1", "PodFault");
         state.all_current(&kind, namespace).filter_map(|fault| Self::deserialize(fault.spec()).ok()).collect()
+    }
+
+    /// How many more pods its quota allows in the namespace. `None`: it has no quota.
+    pub(super) fn room(&self, state: &ClusterState, namespace: &str) -> Option<usize> {
+        let workloads = state.workloads.iter().filter(|(key, _)| key.namespace == namespace);
+        let running = workloads.flat_map(|(_, workload)| workload.pods());
+        Some(
+            self.quota?
+                .saturating_sub(running.filter(|pod| pod.fault.template_contains == self.template_contains).count()),
+        )
     }
 
     /// The first of `faults` that applies to the pods of a template.
@@ -236,7 +248,7 @@ impl SimulatedPod {
         }
         pod.set(&["metadata", "creationTimestamp"], seconds(self.created));
         let containers = template["spec"]["containers"].as_array().map(Vec::as_slice).unwrap_or_default();
-        let used_fields = |container: &Value| json!({"name": container["name"], "image": container["image"], "livenessProbe": container["livenessProbe"]});
+        let used_fields = |container: &Value| json!({"name": container["name"], "image": container["image"], "livenessProbe": container["livenessProbe"], "resources": container["resources"]});
         pod.set(&["spec", "containers"], containers.iter().map(used_fields).collect::<Value>());
         let condition = |kind: &str, is_true: bool, since: Timestamp| {
             let status = if is_true { "True" } else { "False" };

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 
-use crate::api::names::{SESSIONS_ACCOUNT, TRACK_LABEL};
+use crate::api::names::{SESSIONS_ACCOUNT, TRACK_LABEL, VERSION_ANNOTATION};
 use crate::api::workload::RolloutMode;
 use crate::chain::Chain;
 use crate::cluster::{ClusterError, ClusterReader};
@@ -50,6 +50,13 @@ impl MeasurementAccess for AgentAccess<'_> {
         }
         let mut pods = pods_of(self.cluster, &live).await.map_err(text)?;
         pods.retain(|pod| pod.label(TRACK_LABEL) == Some(side.label()));
+        if side == AgentSide::Candidate {
+            // A test must not reach the pods of an earlier candidate, which serve beside this one.
+            let state = self.cluster.get(&ObjectKey::agent_rollout(self.agent)).await.map_err(text)?;
+            if let Some(state) = state.filter(|state| state.at("/status/pods/inherited").is_some()) {
+                pods.retain(|pod| pod.annotation(VERSION_ANNOTATION) == state.text("/status/active/candidate/digest"));
+            }
+        }
         Ok(pods)
     }
 

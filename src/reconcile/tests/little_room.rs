@@ -8,7 +8,7 @@ const HALF: &str = "[{setWeight: 50}, {pause: {}}]";
 const ALL: &str = "[{setWeight: 100}, {pause: {}}]";
 
 impl AgentTest {
-    fn set_quota(&self, pods: u32) {
+    pub(super) fn set_quota(&self, pods: u32) {
         let key = ObjectKey::new(Kind::from_api_version("v1", "ResourceQuota"), "prod", "pods");
         drop(self.cluster.create("test", &Object::bare(&key)));
         self.cluster.edit("test", &key, |quota| quota.set(&["spec", "hard", "pods"], pods.to_string())).unwrap();

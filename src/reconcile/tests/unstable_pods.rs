@@ -290,7 +290,11 @@ fn only_evictions_for_its_own_limit_reject_a_candidate() {
 fn a_healthy_rollout_records_nothing_about_its_pods() {
     let mut test = rollout_with(PAUSES, &[("", json!({"startsIn": 20, "endsIn": 45}))]);
     test.seconds_until(|test| {
-        assert_eq!(test.live(Kind::AGENT_ROLLOUT, "agent").unwrap().at("/status/pods"), None);
+        let state = test.live(Kind::AGENT_ROLLOUT, "agent").unwrap();
+        let fields = state.at("/status/pods").and_then(Value::as_object).into_iter().flatten();
+        // A promotion needs the time of its last progress, to know when it is stuck.
+        let expected = (state.text("/status/active/phase") == Some("Promoting")).then_some("standstill");
+        assert_eq!(Vec::from_iter(fields.map(|(name, _)| name)), Vec::from_iter(expected));
         test.message() == "promoted"
     });
 }

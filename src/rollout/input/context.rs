@@ -53,6 +53,10 @@ pub(crate) struct AgentContext<'a> {
     pub(crate) candidate_deployment: Option<Deployment>,
     /// The pods of both versions. `None`: they were not read.
     pub(crate) pods: Option<Vec<Pod<'a>>>,
+    /// The pods that the canary Deployment still has from a stuck rollout. `pods` lacks them.
+    pub(crate) inherited_pods: Vec<Pod<'a>>,
+    /// Whether they stay, because the candidate must get no traffic. If not, it replaces them.
+    pub(crate) keeps_inherited_pods: bool,
     /// The recorded state.
     pub(crate) state: RolloutState,
     /// The routing that the spec asks for, or why the traffic cannot be split like that.
@@ -98,6 +102,8 @@ impl<'a> AgentContext<'a> {
             stable_deployment,
             candidate_deployment,
             pods: read_pods(world, &spec, &state, now),
+            inherited_pods: Vec::new(),
+            keeps_inherited_pods: false,
             is_candidate_hidden: hides_candidate(agent, &world.live),
             routing: Ok(Routing::Unrouted),
             routes: None,
@@ -113,6 +119,7 @@ impl<'a> AgentContext<'a> {
             spec,
         }
         .with_stable_fault()
+        .with_inherited_pods()
         .with_gate())
     }
 
@@ -325,11 +332,17 @@ impl<'a> AgentContext<'a> {
         })
     }
 
+    /// How many available pods stable has with the version in the spec.
+    pub(crate) fn new_stable_pods(&self) -> u32 {
+        self.stable_deployment.as_ref().map_or(0, |stable| stable.available_of(&self.stable.digest))
+    }
+
     /// Whether all pods run one of the versions that the agent has now.
     pub(crate) fn has_only_current_pods(&self) -> bool {
         let on_trial = self.candidate.as_ref().map(|candidate| &candidate.digest);
         self.world.deployments_are_current
             && !self.has_old_stable_pods()
+            && self.state.pods.inherited.is_none()
             && self.candidate_deployment.as_ref().is_none_or(|it| on_trial.is_some() && it.digest.as_ref() == on_trial)
     }
 

@@ -10,6 +10,7 @@ pub(crate) mod freeze;
 pub(crate) mod git;
 pub(crate) mod measurement;
 pub(crate) mod pod;
+mod inherited;
 mod readiness_gate;
 pub(crate) mod routes;
 pub(crate) mod serving;

@@ -24,7 +24,8 @@ impl AgentContext<'_> {
             return false;
         }
         let [_, candidate] = deployment_keys(&self.world.agent);
-        self.world.live_at(&candidate).is_none_or(|live| has_traffic_gate(&live.spec()["template"]["spec"]))
+        self.has_inherited_template()
+            || self.world.live_at(&candidate).is_none_or(|live| has_traffic_gate(&live.spec()["template"]["spec"]))
     }
 
     /// Whether the steps give the candidate no traffic now.
@@ -43,6 +44,9 @@ impl AgentContext<'_> {
         let is_wanted = self.state.active.as_ref().map_or(self.candidate_deployment.is_some(), |rollout| {
             self.lacks_weight(rollout) || matches!(rollout.phase, Phase::RollingBack { .. })
         });
+        if is_wanted && self.state.pods.inherited.is_some() {
+            self.keep_inherited_pods();
+        }
         let cannot_open = self.world.server.refused_applies.keys().any(|key| key.kind == Kind::POD);
         let pods = || self.pods_of(AgentSide::Candidate).filter(|pod| pod.state != PodState::Terminating);
         let is_closed = match self.pods {

@@ -125,6 +125,7 @@ pub(super) fn watch(
         PhaseOutcome::Promote
         | PhaseOutcome::RollBack(_)
         | PhaseOutcome::Fail(_)
+        | PhaseOutcome::HandOver(_)
         | PhaseOutcome::Finish
         | PhaseOutcome::Vetoed(..) => {
             return (outcome, Wait::default());

@@ -23,6 +23,7 @@ pub(super) fn held_by(
         | PhaseOutcome::CommitPromotion
         | PhaseOutcome::Fail(_)
         | PhaseOutcome::Vetoed(..)
+        | PhaseOutcome::HandOver(_)
         | PhaseOutcome::Finish => {
             return None;
         }

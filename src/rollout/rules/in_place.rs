@@ -20,7 +20,7 @@ use crate::rollout::rules::steps::{analysis, pause};
 use crate::rollout::rules::transition::{self, WATCH_RETRY};
 use crate::rollout::rules::veto::veto;
 use crate::rollout::rules::waiting::{Wait, WaitReason};
-use crate::rollout::rules::{holds, on_edit, rejection, running, start, unmeasured, untold};
+use crate::rollout::rules::{holds, on_edit, rejection, running, standstill, start, unmeasured, untold};
 use crate::rollout::state::active::{ActiveRollout, Phase, StepProgress};
 use crate::rollout::state::candidates::RejectedCandidate;
 use crate::rollout::state::cases::StableResult;
@@ -43,10 +43,14 @@ pub(crate) fn next(agent: &AgentContext<'_>) -> Transition {
         end_canaries(agent, &mut next);
     } else if running::is_observable(agent, &next.state) {
         decide(agent, &mut next);
+    } else if let Some(rollout) = next.state.active.clone()
+        && let Some(PhaseOutcome::Vetoed(reason, words)) = veto(agent, &rollout)
+    {
+        next.state.active = None;
+        take_back(agent, &mut next, rollout, reason, words, None);
     } else if !agent.world.deployments_are_current || agent.world.app_error.is_some() {
         let why = agent.world.app_error.as_ref().map(|why| format!(" ({why})")).unwrap_or_default();
-        next.waiting =
-            Some(WaitReason::Workload(format!("the API server to return the workloads and their pods{why}")));
+        next.waiting = Some(WaitReason::WorkloadWatch(why));
         next.wake_by(after(agent.now, WATCH_RETRY));
     } else if next.state.active.is_some() {
         next.waiting = Some(if agent.is_synced() { WaitReason::Settling } else { WaitReason::NotSynced });
@@ -54,6 +58,7 @@ pub(crate) fn next(agent: &AgentContext<'_>) -> Transition {
     transition::note_candidate(agent, &mut next.state);
     running::run_check(agent, &mut next);
     untold::update(agent, &mut next);
+    standstill::update(agent, &mut next);
     let own = agent.world.app.as_ref().and_then(|app| app.own.as_ref());
     if own.is_some_and(|own| own.counts().lacks_pods()) {
         next.wake_by(after(agent.now, POD_POLL));
@@ -100,7 +105,9 @@ fn decide(agent: &AgentContext<'_>, next: &mut Transition) {
             on_edit::prove_candidate(agent, &mut next.state);
             next.state.active = Some(rollout);
         }
-        PhaseOutcome::Promote | PhaseOutcome::Finish => transition::finish(agent, next, rollout),
+        PhaseOutcome::Promote | PhaseOutcome::HandOver(_) | PhaseOutcome::Finish => {
+            transition::finish(agent, next, rollout);
+        }
         PhaseOutcome::RollBack(reason) => take_back(agent, next, rollout, reason, String::new(), None),
         PhaseOutcome::Vetoed(reason, words) => take_back(agent, next, rollout, reason, words, None),
         PhaseOutcome::Fail(failure) => {

@@ -25,6 +25,7 @@
 //! | How many pods and how much traffic does each version get? | `replicas`, `routes`, `draining` |
 //! | When does stable take the traffic back? | `before_rollback`, then `rollback` |
 //! | Why does no user reach a candidate during its tests? | `isolation` |
+//! | What ends each wait? What replaces a stuck promotion? | `wait_end`, `standstill`, then `inherited` |
 //! | Which versions count as proven after the state was lost? | `remembered` |
 //! | How is an outcome told at least once? | `untold` |
 //! | What does a rule return, and what does an agent wait for? | `outcome`, `waiting` |
@@ -41,6 +42,7 @@ pub(crate) mod floating_tags;
 pub(crate) mod gaps;
 pub(crate) mod holds;
 pub(crate) mod in_place;
+pub(crate) mod inherited;
 pub(crate) mod step_selection;
 pub(crate) mod isolation;
 pub(crate) mod judging;
@@ -59,6 +61,7 @@ pub(crate) mod rollback;
 pub(crate) mod routes;
 pub(crate) mod running;
 mod settled;
+mod standstill;
 mod start;
 pub(crate) mod steps;
 pub(crate) mod transition;
@@ -66,5 +69,6 @@ mod trigger;
 mod unmeasured;
 mod untold;
 mod veto;
+mod wait_end;
 mod waivers;
 pub(crate) mod waiting;

@@ -10,6 +10,7 @@ use crate::rollout::rules::waiting::{Wait, WaitReason};
 use crate::rollout::state::PodProgress;
 use crate::rollout::state::active::{ActiveRollout, Phase, StepProgress};
 use crate::rollout::state::failure::FailureEvidence;
+use crate::rollout::state::pods::InheritedPods;
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::routing::Routing;
 
@@ -19,6 +20,8 @@ pub(crate) struct Transition {
     pub(crate) state: RolloutState,
     /// What the agent waits for. `None` if it only waits for time, or for nothing.
     pub(crate) waiting: Option<WaitReason>,
+    /// The way out, if that wait is past its deadline.
+    pub(crate) overdue: Option<String>,
     /// When to evaluate again, if no object changes before.
     pub(crate) wake_at: Option<Timestamp>,
     /// Whether the promotion of the candidate has to be committed now.
@@ -36,6 +39,7 @@ impl Transition {
         Self {
             state,
             waiting,
+            overdue: None,
             wake_at: None,
             is_promotion_due: false,
             measurements: Vec::new(),
@@ -71,6 +75,8 @@ pub(crate) enum PhaseOutcome {
     Fail(CandidateFailure),
     /// The rollback starts, because a person has asked for it. The text says where.
     Vetoed(RollbackReason, String),
+    /// A newer release starts at once, because the promotion or the rollback is stuck.
+    HandOver(InheritedPods),
     /// The promotion or the rollback is complete.
     Finish,
 }

@@ -10,7 +10,7 @@ use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployment::Deployment;
 use crate::rollout::input::serving::{Serving, StableDefect, Substitute};
 use crate::rollout::rules::pods::{registration, room, surge};
-use crate::rollout::rules::{floating_tags, isolation, rollback, routes};
+use crate::rollout::rules::{floating_tags, inherited, isolation, rollback, routes};
 use crate::rollout::state::active::{ActiveRollout, Phase};
 use crate::rollout::state::failure::StandIn;
 use crate::rollout::state::pods::PodRecord;
@@ -111,6 +111,14 @@ pub(crate) fn targets(
         let target = DeploymentTarget::Delete;
         return DeploymentTargets { stable: target, candidate: target, scale_down_can_wait: false };
     }
+    // The context describes the pods by the recorded state, so it would not protect them yet.
+    if let (Some(stable), Some(canary)) = (&agent.stable_deployment, &agent.candidate_deployment)
+        && record.inherited.is_some()
+        && rollout.map(|rollout| &rollout.id) != agent.state.rollout()
+    {
+        let [stable, candidate] = [stable, canary].map(|live| DeploymentTarget::Scale { replicas: live.desired });
+        return DeploymentTargets { stable, candidate, scale_down_can_wait: false };
+    }
     let targets = match rollout {
         Some(rollout) => targets_of_rollout(agent, rollout, record),
         None => targets_without_rollout(agent, record),
@@ -119,7 +127,9 @@ pub(crate) fn targets(
     if agent.is_switched_off() {
         return DeploymentTargets { candidate: targets.candidate.at_most(0), scale_down_can_wait: false, ..targets };
     }
-    room::limit(agent, rollout, record, targets)
+    let limited = room::limit(agent, rollout, record, targets);
+    let Some(rollout) = rollout else { return limited };
+    inherited::keep(agent, rollout, record, room::make_way(agent, rollout, targets.candidate.replicas(), limited))
 }
 
 /// Stable gets another version only from a spec that is known to be the one in git.
@@ -218,8 +228,9 @@ fn promoting(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> DeploymentTar
     }
     let needed = needed(agent, rollout);
     let available = agent.candidate_available();
-    // If the registry has deleted a pinned image, the rolling update of stable keeps its extra pod.
-    let stuck = agent.current_pods(AgentSide::Stable).filter(|pod| pod.failed_pull().is_some()).count();
+    // A rolling update of stable that cannot end keeps its extra pod, as after a deleted image.
+    let stuck = agent.current_pods(AgentSide::Stable);
+    let stuck = stuck.filter(|pod| pod.failed_pull().is_some() || room::is_stuck(agent, pod)).count();
     let is_scaled_down = |stable: &Deployment| {
         available >= needed.candidate
             && stable.is_observed
@@ -240,7 +251,7 @@ fn promoting(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> DeploymentTar
     let candidate = match &agent.candidate_deployment {
         Some(candidate) if !is_known => candidate.desired,
         // It keeps a pod until stable is complete.
-        _ => needed.candidate.max(available).min(total.saturating_sub(new_stable_pods(agent)).max(1)),
+        _ => needed.candidate.max(available).min(total.saturating_sub(agent.new_stable_pods()).max(1)),
     };
     let is_delayed = isolation::rules(agent).delays_scale_up(agent);
     let stable = if is_delayed { stable_replicas(agent, needed, total) } else { total };
@@ -294,10 +305,5 @@ fn stable_replicas(agent: &AgentContext<'_>, needed: Replicas, total: u32) -> u3
 
 /// How many available candidate pods stable has not replaced yet.
 fn not_replaced(agent: &AgentContext<'_>, total: u32, desired: u32, available: u32) -> u32 {
-    desired.min(available).min(total.saturating_sub(new_stable_pods(agent)))
-}
-
-/// How many available pods stable has with the version in the spec.
-fn new_stable_pods(agent: &AgentContext<'_>) -> u32 {
-    agent.stable_deployment.as_ref().map_or(0, |stable| stable.available_of(&agent.stable.digest))
+    desired.min(available).min(total.saturating_sub(agent.new_stable_pods()))
 }

@@ -86,10 +86,14 @@ fn has_no_room_for(pods: u32, agent: &AgentContext<'_>, record: &PodRecord) -> b
 fn ready_pods(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> u32 {
     let Some(stable) = &agent.stable_deployment else { return 0 };
     let is_shared = !rollout.routing.has_routes();
+    let has_newer_release = agent.candidate.as_ref().is_some_and(|newer| newer.digest != agent.stable.digest);
     match rollout.phase {
         _ if agent.serving(Some(rollout)).substitute() == Some(Substitute::RolledBackCandidate) => 0,
-        // Stable returns to the candidate's version, so its old pods are no replacement.
-        _ if rollout.candidate.digest == agent.stable.digest => stable.available_of(&agent.stable.digest),
+        // Stable returns to the candidate's version, so its old pods are no replacement. A newer
+        // release cannot wait for that, because stable may never get a pod of this version.
+        _ if rollout.candidate.digest == agent.stable.digest && !has_newer_release => {
+            stable.available_of(&agent.stable.digest)
+        }
         // Some pods of stable may run the version that is rolled back.
         Phase::RollingBack { reason: RollbackReason::PromotionReverted } if is_shared => {
             stable.available_of(&agent.stable.digest)
@@ -99,6 +103,6 @@ fn ready_pods(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> u32 {
     }
 }
 
-fn half(agent: &AgentContext<'_>) -> u32 {
+pub(super) fn half(agent: &AgentContext<'_>) -> u32 {
     agent.total_replicas().div_ceil(2)
 }

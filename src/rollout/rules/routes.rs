@@ -14,7 +14,7 @@ use crate::rollout::input::serving::Serving;
 use crate::rollout::rules::pods::room;
 use crate::rollout::rules::replicas::{self, DeploymentTarget, DeploymentTargets};
 use crate::rollout::rules::waiting::Wait;
-use crate::rollout::rules::{draining, isolation, rollback};
+use crate::rollout::rules::{draining, inherited, isolation, rollback};
 use crate::rollout::state::active::{ActiveRollout, Phase};
 use crate::workload::AgentSide;
 
@@ -56,6 +56,9 @@ fn weight(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>) -> Option<W
         return None;
     }
     let live = agent.routes.and_then(|routes| routes.weight).unwrap_or_default();
+    if let Some(weight) = inherited::weight(agent, rollout) {
+        return Some(weight.min(live));
+    }
     let is_current = agent.world.deployments_are_current;
     let total = agent.total_replicas();
     let stable_has_pods = agent.stable_deployment.as_ref().is_some_and(|stable| stable.available > 0);
@@ -82,6 +85,12 @@ fn weight(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>) -> Option<W
     // Some pods are missing. The available pods keep as much traffic as they can serve.
     let served = Weight::from_pods(available, total.saturating_sub(available));
     Some(desired.min(live).min(served))
+}
+
+/// Whether the candidate keeps more than this `weight`, because stable has no pod to take the rest.
+pub(crate) fn exceed_for_stable(agent: &AgentContext<'_>, weight: Weight) -> bool {
+    let routed = agent.routes.and_then(|routes| routes.weight);
+    agent.safeguards.outlasts_stable && agent.depends_on_candidate() && routed > Some(weight)
 }
 
 /// The pods before the promotion. Stable keeps all of its own.

@@ -41,7 +41,7 @@ pub(crate) fn start_if_ready(agent: &AgentContext<'_>, next: &mut Transition) {
         }
         return;
     }
-    next.waiting = why_not_started(agent, &next.state, candidate);
+    next.waiting = why_not_started(agent, &next.state, candidate, EarlierPods::MustGo);
     match &next.waiting {
         None => start_unchecked(agent, next, None),
         Some(WaitReason::CrdMissing) => next.wake_at = agent.now.checked_add(CRD_RETRY).ok(),
@@ -77,11 +77,31 @@ pub(crate) fn record_stable(agent: &AgentContext<'_>, state: &mut RolloutState) 
 }
 
 pub(super) fn can_start(agent: &AgentContext<'_>, state: &RolloutState) -> bool {
-    agent.candidate.as_ref().is_some_and(|candidate| why_not_started(agent, state, candidate).is_none())
+    let candidate = agent.candidate.as_ref();
+    candidate.is_some_and(|candidate| why_not_started(agent, state, candidate, EarlierPods::MustGo).is_none())
+}
+
+/// Whether a newer release could start, if no rollout were in its way.
+pub(super) fn can_replace(agent: &AgentContext<'_>, state: &RolloutState) -> bool {
+    let newer = agent.candidate.as_ref().filter(|candidate| candidate.digest != agent.stable.digest);
+    let decides = !is_decided_elsewhere(agent) || on_edit::is_candidate_edit(agent);
+    decides && newer.is_some_and(|newer| why_not_started(agent, state, newer, EarlierPods::MayStay).is_none())
+}
+
+/// What a start needs of the canary Deployment of an earlier rollout.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum EarlierPods {
+    MustGo,
+    MayStay,
 }
 
 /// Why the candidate does not start. `None` if it does.
-fn why_not_started(agent: &AgentContext<'_>, state: &RolloutState, candidate: &AgentVersion) -> Option<WaitReason> {
+fn why_not_started(
+    agent: &AgentContext<'_>,
+    state: &RolloutState,
+    candidate: &AgentVersion,
+    earlier: EarlierPods,
+) -> Option<WaitReason> {
     // 1. The state of the rollout can be recorded.
     if !agent.world.serves(&Kind::AGENT_ROLLOUT) {
         return Some(WaitReason::CrdMissing);
@@ -137,7 +157,8 @@ fn why_not_started(agent: &AgentContext<'_>, state: &RolloutState, candidate: &A
     let needs_substitute = agent.serving(None).substitute().is_some();
     // 8. The Deployment of an earlier rollout is deleted, so all traffic is on stable. Or it serves
     //    in place of stable, and gets a rolling update.
-    if agent.candidate_deployment.is_some() && !(needs_substitute && agent.candidate_available() > 0) {
+    let may_stay = earlier == EarlierPods::MayStay || needs_substitute && agent.candidate_available() > 0;
+    if agent.candidate_deployment.is_some() && !may_stay {
         return Some(WaitReason::EarlierCandidate);
     }
     // 9. The runtime can answer with the pack.

@@ -26,12 +26,12 @@ use crate::rollout::rules::step_selection::{StepSelection, is_skipped, next_step
 use crate::rollout::rules::veto::{is_emergency, veto, withdrawal};
 use crate::rollout::rules::waiting::{Wait, WaitReason};
 use crate::rollout::rules::{
-    background, before_rollback, floating_tags, on_edit, rejection, replicas, restarts, rollback, routes, running,
-    settled, start, steps, trigger, unmeasured, untold,
+    background, before_rollback, floating_tags, inherited, on_edit, rejection, replicas, restarts, rollback, routes,
+    running, settled, standstill, start, steps, trigger, unmeasured, untold,
 };
 use crate::rollout::state::active::{ActiveRollout, Phase, StepProgress};
 use crate::rollout::state::candidates::Promotion;
-use crate::rollout::state::pods::PodRecord;
+use crate::rollout::state::pods::{InheritedPods, PodRecord};
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::replaced::KeptVersion;
 use crate::rollout::state::{PodProgress, RolloutResult};
@@ -55,6 +55,10 @@ pub(crate) fn next(agent: &AgentContext<'_>) -> Transition {
     running::watch_stable(agent, &mut next);
     running::run_check(agent, &mut next);
     untold::update(agent, &mut next);
+    standstill::update(agent, &mut next);
+    if let Some(at) = inherited::room_check_at(agent, &next.state) {
+        next.wake_by(at);
+    }
     next.state.routes.clone_from(&agent.observed_routes);
     next.state.objections.clone_from(&agent.route_record);
     next.state.load_balancer = replaced_load_balancer(agent, &next.state);
@@ -89,7 +93,8 @@ pub(super) fn if_recorded(agent: &AgentContext<'_>, next: Transition) -> Transit
 /// Drops the parts of the record about the pods whose lifetime ends with the next phase.
 fn expire_pod_record(agent: &AgentContext<'_>, state: &mut RolloutState) {
     let pods = &state.pods;
-    let mut kept = PodRecord { room: pods.room, running: pods.running.clone(), ..PodRecord::default() };
+    let inherited = inherited::next(agent, state);
+    let mut kept = PodRecord { room: pods.room, running: pods.running.clone(), inherited, ..PodRecord::default() };
     if let Some(rollout) = &state.active {
         match rollout.phase {
             Phase::Stepping(_) | Phase::AwaitingPromotion { .. } => {
@@ -156,7 +161,7 @@ fn decide(agent: &AgentContext<'_>) -> Transition {
         (Phase::AwaitingPromotion { since, commit, pods }, None) => {
             awaiting_promotion(agent, &mut rollout, since, commit, pods, &mut next.state.pods)
         }
-        (Phase::Promoting, None) => promoting(agent, &rollout),
+        (Phase::Promoting, None) => promoting(agent, &rollout, &next.state),
         (Phase::RollingBack { .. }, None) => rolling_back(agent, &rollout, &next.state),
     };
     let (outcome, watch) = with_overrides(agent, &rollout, outcome, &mut next);
@@ -190,6 +195,7 @@ fn decide(agent: &AgentContext<'_>) -> Transition {
             rejection::roll_back(agent, &mut next, rollout, reason, detail, Some(evidence));
         }
         PhaseOutcome::Vetoed(reason, words) => rejection::roll_back(agent, &mut next, rollout, reason, words, None),
+        PhaseOutcome::HandOver(pods) => hand_over(agent, &mut next, rollout, pods),
         // Without a rollout, the routes would return to stable.
         PhaseOutcome::Finish if agent.serving(Some(&rollout)).substitute() == Some(Substitute::RolledBackCandidate) => {
             finish(agent, &mut next, rollout);
@@ -372,7 +378,7 @@ fn awaiting_promotion(
 }
 
 /// The spec has the candidate's version, and stable rolls to it.
-fn promoting(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> PhaseOutcome {
+fn promoting(agent: &AgentContext<'_>, rollout: &ActiveRollout, state: &RolloutState) -> PhaseOutcome {
     if agent.stable.digest != rollout.candidate.digest {
         let is_revert = agent.stable.digest == rollout.stable;
         let reason = if is_revert { RollbackReason::PromotionReverted } else { RollbackReason::Superseded };
@@ -380,6 +386,10 @@ fn promoting(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> PhaseOutcome 
     }
     if agent.is_stable_complete() && agent.is_candidate_gone() {
         return PhaseOutcome::Finish;
+    }
+    if standstill::is_stuck(agent) && start::can_replace(agent, state) {
+        let pods = inherited::from(agent, rollout, state);
+        return pods.map_or(PhaseOutcome::RollBack(RollbackReason::Superseded), PhaseOutcome::HandOver);
     }
     if !agent.world.deployments_are_current {
         return wait_for_deployments(agent);
@@ -389,7 +399,7 @@ fn promoting(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> PhaseOutcome 
     {
         return PhaseOutcome::Stay(WaitReason::Registration.into());
     }
-    PhaseOutcome::Stay(routes::wait_for_connections(agent, rollout).unwrap_or_default())
+    PhaseOutcome::Stay(routes::wait_for_connections(agent, rollout).unwrap_or(WaitReason::RollingUpdate.into()))
 }
 
 /// Traffic and pods go back to stable.
@@ -398,7 +408,29 @@ fn rolling_back(agent: &AgentContext<'_>, rollout: &ActiveRollout, state: &Rollo
     if agent.is_candidate_gone() || keeps_serving && start::can_start(agent, state) {
         return PhaseOutcome::Finish;
     }
-    PhaseOutcome::Stay(rollback::wait(agent, rollout, &state.pods).unwrap_or_default())
+    if standstill::is_stuck(agent)
+        && start::can_replace(agent, state)
+        && let Some(pods) = inherited::from(agent, rollout, state)
+    {
+        return PhaseOutcome::HandOver(pods);
+    }
+    let reason = match agent.serving_inherited_pods() {
+        0 => WaitReason::CandidateRemoval,
+        _ => WaitReason::RollingUpdate,
+    };
+    PhaseOutcome::Stay(rollback::wait(agent, rollout, &state.pods).unwrap_or(reason.into()))
+}
+
+/// Ends a stuck `rollout` and starts the next one in one write, so that its `pods` keep serving.
+fn hand_over(agent: &AgentContext<'_>, next: &mut Transition, mut rollout: ActiveRollout, pods: InheritedPods) {
+    if rollout.phase == Phase::Promoting {
+        rejection::roll_back(agent, next, rollout.clone(), RollbackReason::Superseded, String::new(), None);
+        rollout = next.state.active.take().unwrap_or(rollout);
+    }
+    finish(agent, next, rollout);
+    start::start_unchecked(agent, next, None);
+    next.state.pods =
+        PodRecord { running: next.state.pods.running.clone(), inherited: Some(pods), ..PodRecord::default() };
 }
 
 /// Takes over changes that do not restart the rollout: later steps, and the version of stable.

@@ -70,6 +70,12 @@ pub(crate) enum WaitReason {
     Workload(String),
     /// A person, because such a workload has this problem.
     WorkloadProblem(String),
+    /// The API server, which does not return such a workload. The text can be empty.
+    WorkloadWatch(String),
+    /// The pods of a promotion.
+    RollingUpdate,
+    /// The deletion of the candidate's Deployment, at the end of a rollback.
+    CandidateRemoval,
     /// Ready pods of stable, before it takes all traffic.
     StablePods { needed: u32 },
     /// An answer of stable, before the rollback of a failed candidate.
@@ -279,6 +285,9 @@ impl WaitReason {
             | Self::StablePods { .. }
             | Self::StableAnswer
             | Self::Workload(_)
+            | Self::WorkloadWatch(_)
+            | Self::RollingUpdate
+            | Self::CandidateRemoval
             | Self::ScaleDown { .. }
             | Self::Routes
             | Self::Service { .. }
@@ -319,6 +328,9 @@ impl WaitReason {
             }
             Self::OtherFault(_) => (Pods, "the pods of the candidate".to_owned()),
             Self::Workload(what) => (Pods, what.clone()),
+            Self::WorkloadWatch(why) => (Pods, format!("the API server to return the workloads and their pods{why}")),
+            Self::RollingUpdate => (Pods, "the rolling update of stable".to_owned()),
+            Self::CandidateRemoval => (Pods, "the pods of stable".to_owned()),
             Self::StablePods { needed } => (Pods, format!("{} of stable", counted(needed, "ready pod"))),
             Self::ScaleDown { version, needed } => {
                 (Pods, format!("{version} to scale down to {}", counted(needed, "pod")))
@@ -384,6 +396,9 @@ impl fmt::Display for WaitReason {
             | Self::SwitchedOff
             | Self::Registration
             | Self::Workload(_)
+            | Self::WorkloadWatch(_)
+            | Self::RollingUpdate
+            | Self::CandidateRemoval
             | Self::NotRecorded(None) => write!(f, "waiting for {what}"),
             Self::CandidatePodsOverdue { needed, deadline, is_in_git } => write!(
                 f,

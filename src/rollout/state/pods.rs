@@ -36,6 +36,35 @@ pub(crate) struct PodRecord {
     /// How many pods of the agent fit into a quota that has refused more.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) room: Option<u32>,
+    /// It is not only about pods, but the CRD of 0.6.0 would prune it anywhere else.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) standstill: Option<Standstill>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) inherited: Option<InheritedPods>,
+}
+
+/// A wait that has a deadline, and the last progress in it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Standstill {
+    pub(crate) since: Timestamp,
+    /// The available stable pods with the version in the spec.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) stable_pods: u32,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) candidate_pods: u32,
+}
+
+/// The canary Deployment still has pods of the rollout that this one has replaced.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct InheritedPods {
+    /// Whether their version has failed, so that any stable pod is better.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) is_rejected: bool,
+    /// How many of them stay, after one has made room in a quota.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) at_most: Option<u32>,
 }
 
 /// The timers of one run through the steps. They start anew if the rollout starts again.

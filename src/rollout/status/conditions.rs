@@ -306,6 +306,7 @@ pub(super) fn rollout_active(world: &World, next: &Transition, report: &RolloutR
     let phase = next.state.active.as_ref().map(|rollout| &rollout.phase);
     let reason = match phase {
         _ if world.origin.has_blocked_decision() => Reason::DecisionBlocked,
+        _ if next.overdue.is_some() => Reason::ProgressDeadlineExceeded,
         None if matches!(waiting, Some(WaitReason::EditRejected { is_read_only: true, .. })) => Reason::DecisionBlocked,
         None if waiting.is_some_and(WaitReason::needs_person) => Reason::CandidateNotStarted,
         None => Reason::NoActiveRollout,

@@ -158,7 +158,7 @@ fn awaited(agent: &AgentContext<'_>, next: &Transition, decision: Option<&Decisi
     if is_held_up(agent, decision) {
         return Some(if is_in_review(agent) { Awaited::Person } else { Awaited::Push });
     }
-    next.waiting.as_ref().and_then(WaitReason::awaited)
+    next.waiting.as_ref().and_then(WaitReason::awaited).or(next.overdue.as_ref().map(|_| Awaited::Person))
 }
 
 /// Whether something keeps the decision from the config branch.
@@ -188,6 +188,8 @@ fn waiting_for(
         Some((Phase::Promoting, _)) => {
             Some(waiting.unwrap_or_else(|| "waiting for the rolling update of stable".to_owned()))
         }
+        // The phase says as much.
+        Some((Phase::RollingBack { .. }, _)) if next.waiting == Some(WaitReason::CandidateRemoval) => revert,
         Some((Phase::RollingBack { .. }, _)) => joined(waiting, revert),
         None => {
             let other_decision = decision.and_then(|decision| match decision.outcome {
@@ -253,6 +255,8 @@ fn message(agent: &AgentContext<'_>, next: &Transition, waiting: Option<&str>) -
     let room = room.map(|pods| format!("a quota has room for only {}", counted(pods, "pod")));
     let sentences = [
         Some(message).filter(|message| !message.is_empty()),
+        next.overdue.clone(),
+        (agent.serving_inherited_pods() > 0).then(|| "pods of an earlier candidate serve until others do".to_owned()),
         guarded::real_share(agent, &next.state),
         mode::of(agent).releases_behind(&next.state),
         delivery::note(agent, next),

@@ -9,6 +9,7 @@ use super::{followed, pod_template, readiness_gate};
 use crate::api::conditions::{ConditionType, Reason};
 use crate::api::names;
 use crate::api::other_tools::is_kept;
+use crate::api::workload::UpdateLimits;
 use crate::api::workload::stable_name;
 use crate::apply::hand_over::give_back;
 use crate::apply::{Difference, add_hash, difference, owned_fields};
@@ -19,6 +20,7 @@ use crate::rollout::input::deployment::{Deployment, own_canary};
 use crate::rollout::input::git::{AgentOrigin, GitView, ManifestStatus};
 use crate::rollout::plan::{Plan, PlannedWrite, Stage, Write};
 use crate::rollout::routing::{ROUTERS, RouteChanges, bypasses_service};
+use crate::rollout::rules::inherited;
 use crate::rollout::rules::replicas::{DeploymentTarget, DeploymentTargets};
 use crate::rollout::rules::{floating_tags, isolation, routes};
 use crate::rollout::state::active::{ActiveRollout, Phase};
@@ -252,6 +254,12 @@ impl Workloads<'_> {
                 for deployment in objects.iter_mut().filter(|it| it.is_of(&Kind::DEPLOYMENT)) {
                     annotate_restart(self.agent, deployment);
                     readiness_gate::add(self.agent, rollout, &version.digest, deployment);
+                    if let Some(UpdateLimits { max_surge, max_unavailable }) =
+                        inherited::update_limits(self.agent, state)
+                    {
+                        let limits = json!({"maxSurge": max_surge, "maxUnavailable": max_unavailable});
+                        deployment.set(&["spec", "strategy", "rollingUpdate"], limits);
+                    }
                     pod_template::complete(
                         self.agent,
                         AgentSide::Candidate,

@@ -3,6 +3,7 @@
 mod acceptance;
 mod admission;
 mod after;
+mod accounts;
 mod app;
 mod argo_cd;
 mod chart_label;
@@ -26,6 +27,7 @@ mod released;
 mod restarts;
 mod revert_scope;
 mod reverts;
+mod stuck;
 mod takeover;
 mod tools;
 mod waits;

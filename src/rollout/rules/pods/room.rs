@@ -6,9 +6,12 @@
 
 use jiff::Timestamp;
 
+use crate::api::duration::after;
+use crate::ids::Weight;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployment::Deployment;
-use crate::rollout::input::pod::PodState;
+use crate::rollout::input::pod::{Pod, PodState, created};
+use crate::rollout::rules::pods::missing::PATIENCE;
 use crate::rollout::rules::replicas::{DeploymentTarget, DeploymentTargets};
 use crate::rollout::rules::routes;
 use crate::rollout::state::active::ActiveRollout;
@@ -31,9 +34,20 @@ pub(crate) fn measure(agent: &AgentContext<'_>) -> Option<u32> {
     }
 }
 
-/// When a terminating pod stops counting, even if it stays.
+/// When a terminating or a starting pod stops counting, even if it stays.
 pub(crate) fn next_change(agent: &AgentContext<'_>, record: &PodRecord) -> Option<Timestamp> {
-    record.room.and_then(|_| agent.all_pods().filter_map(|pod| pod.end_of_termination()).min())
+    let starts = agent.all_pods().filter_map(end_of_start).filter(|end| *end > agent.now);
+    record.room.and_then(|_| agent.all_pods().filter_map(|pod| pod.end_of_termination()).chain(starts).min())
+}
+
+/// Whether a pod may never become ready, so that nothing should wait for it.
+pub(crate) fn is_stuck(agent: &AgentContext<'_>, pod: &Pod<'_>) -> bool {
+    end_of_start(pod).is_some_and(|end| end <= agent.now)
+}
+
+fn end_of_start(pod: &Pod<'_>) -> Option<Timestamp> {
+    let is_unready = !matches!(pod.state, PodState::Ready | PodState::Terminating | PodState::OverLimit);
+    is_unready.then(|| after(created(pod.object), PATIENCE))
 }
 
 /// Whether a version lacks pods because no node or no quota has room for them.
@@ -43,9 +57,48 @@ pub(crate) fn is_lacking(agent: &AgentContext<'_>, record: &PodRecord, side: Age
         || agent.pods_of(side).any(|pod| pod.state == PodState::Unschedulable)
 }
 
+/// Whether a quota refuses the candidate's next pod, and no pod is about to free room.
+pub(crate) fn is_full(agent: &AgentContext<'_>) -> bool {
+    let is_refused = agent.candidate_deployment.as_ref().is_some_and(Deployment::is_over_quota);
+    is_refused && !is_any_terminating(agent) && agent.state.pods.room.is_some_and(|room| taking_room(agent) >= room)
+}
+
 /// Whether stable may have asked for fewer pods than the agent needs.
 pub(crate) fn limits_stable(agent: &AgentContext<'_>, record: &PodRecord) -> bool {
     record.room.is_some() && !agent.has_all_stable_pods(agent.total_replicas())
+}
+
+/// Gives the quota of stable pods that do not work to a candidate that lacks pods. A plain
+/// Deployment removes such pods first, too. `needed` is the candidate's target without any limit.
+pub(crate) fn make_way(
+    agent: &AgentContext<'_>,
+    rollout: &ActiveRollout,
+    needed: u32,
+    targets: DeploymentTargets,
+) -> DeploymentTargets {
+    let Some((stable, canary)) = agent.stable_deployment.as_ref().zip(agent.candidate_deployment.as_ref()) else {
+        return targets;
+    };
+    if !rollout.is_on_trial() || agent.state.pods.room.is_none() || canary.updated >= needed {
+        return targets;
+    }
+    let stuck = count(agent.pods_of(AgentSide::Stable).filter(|pod| is_stuck(agent, pod)));
+    let is_updating = stable.updated < stable.pods;
+    let takes_over = agent.granted_weight(rollout) == Some(Weight::FULL) && canary.available > stable.available;
+    let limit = if agent.depends_on_candidate() || is_updating && stuck > 0 && takes_over {
+        0
+    } else if is_updating {
+        // Kubernetes could choose the ready pods of the old template.
+        return targets;
+    } else if stuck > 0 {
+        stable.pods.saturating_sub(stuck)
+    } else if canary.available >= canary.pods.max(1) && !canary.is_over_quota() {
+        // The candidate's pods work, so it gets free room first.
+        stable.desired
+    } else {
+        return targets;
+    };
+    DeploymentTargets { stable: targets.stable.at_most(limit), ..targets }
 }
 
 /// Lowers the targets to the pods that fit.
@@ -57,9 +110,13 @@ pub(crate) fn limit(
 ) -> DeploymentTargets {
     let Some(room) = record.room.filter(|_| agent.pods.is_some()) else { return targets };
     let free = room.saturating_sub(taking_room(agent));
-    let shrinks = |side, target: DeploymentTarget| present(agent, side) > target.replicas();
+    let stuck = |side| count(agent.pods_of(side).filter(|pod| is_stuck(agent, pod)));
+    let shrinks = |side, target: DeploymentTarget| present(agent, side) > target.replicas() + stuck(side);
+    let is_starting =
+        |side| agent.deployment(side).is_some_and(|it| !it.is_observed || it.available + stuck(side) < it.pods);
     let is_changing = is_any_terminating(agent)
-        || deployments(agent).any(|it| !it.is_observed || it.available < it.pods)
+        || is_starting(AgentSide::Stable)
+        || is_starting(AgentSide::Candidate)
         // The pod that was asked for last may exist before its Deployment counts it.
         || deployments(agent).any(|it| it.pods < it.desired && it.refusal.is_none())
         || shrinks(AgentSide::Stable, targets.stable)
@@ -97,7 +154,7 @@ fn listed(agent: &AgentContext<'_>, side: AgentSide) -> u32 {
 
 /// The pods that count for a quota.
 fn taking_room(agent: &AgentContext<'_>) -> u32 {
-    count(agent.all_pods().filter(|pod| pod.state != PodState::OverLimit))
+    count(agent.all_pods().chain(&agent.inherited_pods).filter(|pod| pod.state != PodState::OverLimit))
 }
 
 fn is_any_terminating(agent: &AgentContext<'_>) -> bool {

@@ -13,6 +13,10 @@ use crate::workload::AgentSide;
 /// The health during the rollout in this `state`.
 pub(in crate::rollout::rules) fn of_stable(agent: &AgentContext<'_>, state: &RolloutState) -> StableHealth {
     let Some(stable) = &agent.stable_deployment else { return StableHealth::Unclear };
+    // They answer in place of stable, so a failed candidate need not.
+    if agent.serving_inherited_pods() > 0 {
+        return StableHealth::Works;
+    }
     let check = state.pods.running.stable_check.as_deref();
     let has_missed = check.is_some_and(StableCheck::has_missed);
     let found = match check.map(|check| &check.finding) {

@@ -8,6 +8,7 @@ use crate::api::{Pause, names};
 use crate::ids::RolloutId;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::rules::outcome::StepOutcome;
+use crate::rollout::rules::routes;
 use crate::rollout::rules::waiting::{Wait, WaitReason};
 use crate::rollout::state::active::{ActiveRollout, StepProgress};
 use crate::rollout::state::pods::PodRecord;
@@ -53,7 +54,8 @@ fn is_used(value: &str, rollout: &RolloutId, step: usize) -> bool {
 /// fail again and again.
 pub(super) fn is_delivered(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &PodRecord) -> bool {
     let desired = rollout.desired_weight(agent.total_replicas()).unwrap_or_default();
-    let is_routed = agent.routes.is_some_and(|routes| routes.weight == Some(desired));
+    let is_routed =
+        agent.routes.is_some_and(|routes| routes.weight == Some(desired)) || routes::exceed_for_stable(agent, desired);
     record.repeated_failures().is_none() && !record.withholds_traffic() && (is_routed || !rollout.routing.has_routes())
 }
 

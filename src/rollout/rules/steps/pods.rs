@@ -39,8 +39,8 @@ pub(crate) fn check(
     let deployment = agent.candidate_deployment.as_ref();
     let deployment = deployment.filter(|deployment| deployment.digest.as_ref() == Some(&rollout.candidate.digest));
     // Tests must not reach the pods of an earlier candidate that has stood in for stable.
-    let is_replacing = agent.serving(Some(rollout)).substitute().is_some()
-        && deployment.is_some_and(|live| !live.is_observed || live.pods > live.updated);
+    let has_earlier_pods = agent.serving(Some(rollout)).substitute().is_some() || record.inherited.is_some();
+    let is_replacing = has_earlier_pods && deployment.is_some_and(|live| !live.is_observed || live.pods > live.updated);
     // After a restart for readiness gates, the earlier pods do not count.
     let is_restarted = record.placement.exposure.is_some_and(|exposure| exposure.restarted_at.is_some());
     let available = match deployment {

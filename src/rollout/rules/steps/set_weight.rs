@@ -8,11 +8,12 @@ use crate::api::duration::after;
 use crate::ids::Weight;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::rules::outcome::StepOutcome;
+use crate::rollout::rules::routes;
 use crate::rollout::rules::waiting::{Wait, WaitReason};
 use crate::rollout::state::active::ActiveRollout;
 use crate::rollout::state::routing::Replicas;
 
-/// How long a step waits while the candidate keeps extra pods, because stable has no available one.
+/// How long a step waits while the candidate keeps extra pods, because stable lacks its own.
 /// Stable may be broken, and the candidate its fix.
 const WAIT_FOR_STABLE: SignedDuration = SignedDuration::from_mins(1);
 
@@ -24,10 +25,10 @@ pub(super) fn run(
     started_at: Timestamp,
 ) -> StepOutcome {
     if rollout.routing.has_routes() {
-        let is_routed = agent.routes.is_some_and(|routes| routes.weight == Some(weight));
-        return if is_routed { StepOutcome::Done } else { StepOutcome::Waiting(WaitReason::Routes.into()) };
+        return with_routes(agent, weight, started_at);
     }
-    let until = agent.depends_on_candidate().then(|| after(started_at, WAIT_FOR_STABLE));
+    let lacks_stable_pods = agent.safeguards.outlasts_stable && agent.new_stable_pods() < needed.stable;
+    let until = (agent.depends_on_candidate() || lacks_stable_pods).then(|| after(started_at, WAIT_FOR_STABLE));
     let [stable, candidate] = [&agent.stable_deployment, &agent.candidate_deployment].map(Option::as_ref);
     let (version, needed) = if stable.map_or(0, |stable| stable.available) > needed.stable {
         ("stable", needed.stable)
@@ -38,10 +39,23 @@ pub(super) fn run(
     } else {
         return StepOutcome::Done;
     };
-    let reason = if until.is_some() && needed == 0 {
+    let reason = if agent.depends_on_candidate() && needed == 0 {
         WaitReason::StablePods { needed: 1 }
     } else {
         WaitReason::ScaleDown { version, needed }
     };
     StepOutcome::Waiting(Wait { until: until.filter(|until| agent.now < *until), ..reason.into() })
+}
+
+fn with_routes(agent: &AgentContext<'_>, weight: Weight, started_at: Timestamp) -> StepOutcome {
+    let routed = agent.routes.and_then(|routes| routes.weight);
+    // The weight of inherited pods reaches no pod of the candidate, whose gate is closed.
+    if routed == Some(weight) || weight == Weight::ZERO && agent.serving_inherited_pods() > 0 {
+        return StepOutcome::Done;
+    }
+    let until = routes::exceed_for_stable(agent, weight).then(|| after(started_at, WAIT_FOR_STABLE));
+    if until.is_some_and(|until| agent.now >= until) {
+        return StepOutcome::Done;
+    }
+    StepOutcome::Waiting(Wait { until, ..WaitReason::Routes.into() })
 }

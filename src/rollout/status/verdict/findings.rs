@@ -237,6 +237,8 @@ fn of_conditions(conditions: &AgentConditions) -> Vec<ReleaseFinding> {
     found.extend(conditions.reconciling().map(|what| ReleaseFinding::new(VerdictCause::Scaling, what)));
     for problem in conditions.problems() {
         let cause = match problem.reason {
+            // The deadline of a wait decides nothing.
+            _ if problem.kind == ConditionType::RolloutActive => continue,
             Reason::StableCutOff | Reason::ReferenceLost | Reason::ProgressDeadlineExceeded => VerdictCause::AtRisk,
             _ if problem.kind == ConditionType::Ready => VerdictCause::Scaling,
             _ => continue,

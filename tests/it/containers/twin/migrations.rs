@@ -3,7 +3,7 @@
 use super::app::App;
 use super::comparison::Limit;
 use super::state::State;
-use super::twins::{ACCOUNTS, FIRST, Twins};
+use super::twins::{FIRST, Twins};
 use crate::cli::program::serin_in;
 use crate::support::site::AGENT;
 
@@ -17,7 +17,7 @@ async fn a_release_that_breaks_stable_causes_no_outage() {
 
     let migrate = async {
         twins.site.outside.revoke(FIRST).await;
-        twins.release(&[("tag", "1.1.0"), ("prompt", "Say five days."), ("account", ACCOUNTS[0])]);
+        twins.release(&[("tag", "1.1.0"), ("prompt", "Say five days."), ("account", "assistant")]);
     };
     twins.compare("migration and a failed test", Limit::Detection, State::StandingIn("1.1.0"), migrate).await;
     assert!(twins.values().contains("five"));
@@ -33,7 +33,7 @@ async fn a_release_that_breaks_stable_causes_no_outage() {
     twins.compare("migration that breaks one case", Limit::Detection, State::Healthy("1.2.0"), migrate).await;
 
     let rename = async {
-        twins.release(&[("account", ACCOUNTS[1])]);
+        twins.release(&[("account", "renamed")]);
         twins.both(App::evict);
     };
     twins.compare("renamed ServiceAccount and an eviction", Limit::Detection, State::Healthy("1.2.0"), rename).await;

@@ -20,4 +20,5 @@ mod lifecycle;
 mod migrations;
 mod releases;
 mod services;
+mod stuck;
 mod tags;

@@ -19,8 +19,6 @@ const VALUES: &str = "assistant/values.yaml";
 const SERIN_VALUES: &str = ".serin-values.yaml";
 const PAUSE: &str = "duration: 1m";
 const DELAY: &str = "registration-delay: 3s";
-/// The ServiceAccounts that a release may give the pods.
-pub(super) const ACCOUNTS: [&str; 2] = ["assistant", "renamed"];
 /// The build that the twins run at first.
 pub(super) const FIRST: &str = "1.0.0";
 
@@ -85,9 +83,8 @@ impl Twins {
         assert!(self.manifests.contains(PAUSE) && self.manifests.contains(DELAY), "{}", self.manifests);
         self.site.clone.push_file(&self.agent_file(), &self.with_pace(Pace::Slow), "guard the assistant");
         let mut values: Value = serde_saphyr::from_str(&self.site.clone.read(SERIN_VALUES)).unwrap();
-        values["settings"]["sources"][0]["serviceAccounts"].as_array_mut().unwrap().extend(ACCOUNTS.map(Value::from));
         values["settings"]["sources"][0]["revertPaths"] = json!([AGENT]);
-        self.site.clone.push_file(SERIN_VALUES, &values.to_string(), "allow reverts and more ServiceAccounts");
+        self.site.clone.push_file(SERIN_VALUES, &values.to_string(), "allow reverts");
         self.site.install_as_init_says();
         let stable = format!("{AGENT}-stable");
         self.site.until("stable is available", || async { self.site.replicas(&stable).await == Some((1, 1)) }).await;

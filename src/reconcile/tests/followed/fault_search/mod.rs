@@ -7,6 +7,7 @@ mod faults;
 #[path = "../../../../../tests/it/fault_search/trial.rs"]
 mod trial;
 
+mod liveness;
 mod outages;
 mod verdicts;
 
@@ -62,10 +63,14 @@ impl Run {
             &format!("{}, trafficRouting: {routing}", STEPS.replace("2m", "20s")),
         );
         test.push_files(&[(AGENT, agent.replace("20s}}\nspec", "3m, serin.dev/drain-timeout: 1s}}\nspec"))]);
-        let mut trial = Trial::without_faults(test.0);
-        trial.log(&format!("{replicas} replicas, routing {routing}"));
+        let mut run = Self::of(test, replicas);
+        run.trial.log(&format!("{replicas} replicas, routing {routing}"));
+        run
+    }
+
+    fn of(test: AgentTest, replicas: u64) -> Self {
         Self {
-            trial,
+            trial: Trial::without_faults(test.0),
             helper: empty(|_| {}),
             replicas,
             host: 0,

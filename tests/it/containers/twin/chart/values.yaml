@@ -11,6 +11,8 @@ component: ""
 # A pod label that the Deployment selects.
 instance: ""
 account: ""
+# A request that a quota can limit.
+storage: "0"
 # The app rereads this for each request.
 tool: ""
 # The pipeline sets these two.

@@ -104,5 +104,5 @@ spec:
           # The kernel answers this probe, so a busy node cannot make the pod unready.
           readinessProbe: { tcpSocket: { port: http }, periodSeconds: 1, timeoutSeconds: 5 }
           lifecycle: { preStop: { sleep: { seconds: 5 } } }
-          resources: { requests: { cpu: 20m } }
+          resources: { requests: { cpu: 20m, ephemeral-storage: {{ .Values.storage | quote }} } }
           securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }

@@ -1,0 +1,164 @@
+//! A promotion or a rollback that does not get its pods, and other waits that do not end.
+
+use super::*;
+
+fn with_deadline(replicas: u32, steps: &str) -> AgentTest {
+    let mut test = installed();
+    test.set_mesh("prod", steps.contains("mesh"));
+    test.push_files(&[(AGENT, following(&format!("replicas: {replicas}"), steps).replace("20s}}", "10m}}"))]);
+    test
+}
+
+/// Version 2.0.0 is being promoted. The candidate serves, and stable gets no ready pod.
+fn without_stable_pods(steps: &str) -> AgentTest {
+    let mut test = with_deadline(4, steps);
+    test.release("1.0.0", "2.0.0", 0);
+    test.seconds_until(|test| test.message().contains("pause"));
+    test.add_pod_fault(r#"/track":"stable""#, json!({"waits": "CreateContainerConfigError"}));
+    test.seconds_until(|test| test.pods_of("agent-stable").contains("2.0.0"));
+    test.cluster.fail_pods(&key(Kind::DEPLOYMENT, "agent-stable"), PodCount::All);
+    test.run_for(90);
+    assert!(test.message().starts_with("promoting"), "{}", test.message());
+    test
+}
+
+fn ready(test: &AgentTest) -> i64 {
+    test.serving().iter().sum()
+}
+
+/// The template revisions of the candidate's pods that a Service reaches.
+fn served_by_canary(test: &AgentTest) -> BTreeSet<String> {
+    let pods = test.cluster.pods().into_iter().filter(|pod| pod.deployment.name == "agent-canary" && pod.is_available);
+    pods.map(|pod| pod.template_revision.to_string()).collect()
+}
+
+#[test]
+fn a_fix_replaces_a_promotion_that_a_quota_stops_and_no_ready_pod_goes_before_it_serves() {
+    let mut test = with_deadline(2, STEPS);
+    test.add_pod_fault("bot:2.0.0", json!({"quota": 1}));
+    test.release("1.0.0", "2.0.0", 400);
+    assert!(test.message().starts_with("promoting"), "{}", test.message());
+    let before = ready(&test);
+    test.release("2.0.0", "3.0.0", 10);
+    assert!(test.message().starts_with("step "), "{}", test.message());
+    test.run_looking(400, |test| assert!(ready(test) >= before, "{}", test.message()));
+    assert_eq!(test.versions(), ["2 bot:3.0.0 brief", "none"], "{}", test.message());
+    assert_eq!(test.health().0, AgentHealth::Healthy);
+    assert!(test.message().starts_with("promoted"), "{}", test.message());
+}
+
+#[test]
+fn the_pods_of_a_stuck_promotion_outlast_a_bad_release_which_no_user_reaches() {
+    for steps in [STEPS.to_owned(), format!("{STEPS}, trafficRouting: {{mode: mesh}}")] {
+        let mut test = without_stable_pods(&steps);
+        let before = (ready(&test), served_by_canary(&test));
+        test.release("brief", "rude", 0);
+        test.run_looking(900, |test| assert_eq!((ready(test), served_by_canary(test)), before, "{}", test.message()));
+        assert!(test.in_git(VALUES).contains("brief"), "{}", test.message());
+        test.deploy();
+        test.restart();
+        test.run_looking(300, |test| assert_eq!((ready(test), served_by_canary(test)), before, "{}", test.message()));
+        // Their copy of the prompt stays too.
+        let copies = test.cluster.all_objects().into_iter().filter(|object| object.name().contains("-serin-"));
+        assert!(copies.filter_map(|copy| copy.text("/data/PROMPT").map(str::to_owned)).any(|text| text == "brief"));
+        if steps.contains("mesh") {
+            let route = test.live(Kind::VIRTUAL_SERVICE, "agent-rollout").unwrap();
+            assert_eq!(route.integer("/spec/http/0/route/1/weight"), Some(100));
+        }
+
+        test.cluster.recover_pods(&key(Kind::DEPLOYMENT, "agent-stable"));
+        test.run_for(60);
+        test.cluster.recover_pods(&key(Kind::DEPLOYMENT, "agent-stable"));
+        test.run_for(120);
+        assert!(test.serving()[0] >= 3, "{:?} {}", test.serving(), test.message());
+    }
+}
+
+#[test]
+fn a_promotion_that_gains_pods_is_not_replaced() {
+    let mut test = with_deadline(4, STEPS);
+    test.add_pod_fault("bot:2.0.0", json!({"startsIn": 45}));
+    test.release("1.0.0", "2.0.0", 0);
+    test.seconds_until(|test| test.message().starts_with("promoting"));
+    test.release("2.0.0", "3.0.0", 0);
+    test.seconds_until(|test| test.message().starts_with("step "));
+    assert_eq!((test.serving()[0], test.pods_of("agent-stable").as_str()), (4, "4 bot:2.0.0 brief"));
+}
+
+#[test]
+fn one_ready_pod_makes_room_for_a_fix_but_not_for_one_that_requests_more() {
+    for (cpu, is_given_up) in [(None, true), (Some("64"), false)] {
+        let mut test = without_stable_pods(STEPS);
+        let before = ready(&test);
+        test.set_quota(before.try_into().unwrap());
+        test.release("2.0.0", "3.0.0", 0);
+        let path = "/spec/template/spec/containers/0";
+        let request = |live: &mut Object| {
+            let mut container = live.at(path).unwrap().clone();
+            container["resources"] = json!({"requests": {"cpu": cpu.unwrap_or("0")}});
+            live.set(&["spec", "template", "spec", "containers"], json!([container]));
+        };
+        test.cluster.edit("helm", &key(Kind::DEPLOYMENT, "agent"), request).unwrap();
+        test.run_looking(300, |test| assert!(ready(test) >= before - i64::from(is_given_up), "{}", test.message()));
+        let has_started = test.live(Kind::DEPLOYMENT, "agent-canary").unwrap().integer("/status/updatedReplicas");
+        assert_eq!(has_started.is_some(), is_given_up, "{}", test.message());
+    }
+}
+
+#[test]
+fn a_wait_that_lasts_degrades_the_agent_and_decides_nothing() {
+    let mut test = with_deadline(2, STEPS);
+    test.release("1.0.0", "2.0.0", 60);
+    test.repository.set_reachable(false);
+    test.run_for(9 * 60);
+    let reason = |test: &AgentTest| test.condition("RolloutActive").unwrap()["reason"].clone();
+    assert_eq!(reason(&test), "RolloutInProgress");
+    test.run_for(6 * 60);
+    assert_eq!(reason(&test), "ProgressDeadlineExceeded");
+    assert!(test.message().contains("no progress for 10m; restore Serin's access to git"), "{}", test.message());
+    test.run_for(3600);
+    assert_eq!(test.versions(), ["1 bot:1.0.0 brief", "1 bot:2.0.0 brief"]);
+    test.repository.set_reachable(true);
+    test.run_for(900);
+    assert_eq!(test.health().0, AgentHealth::Healthy);
+    assert!(test.message().starts_with("promoted"), "{}", test.message());
+}
+
+#[test]
+fn a_stable_pod_that_stays_unready_gives_its_quota_to_the_candidate() {
+    let mut test = with_deadline(3, STEPS);
+    test.set_quota(4);
+    test.add_pod_fault("bot:1.0.0", json!({"startsIn": 1_000_000}));
+    test.cluster.fail_pods(&key(Kind::DEPLOYMENT, "agent-stable"), PodCount::AtMost(1));
+    test.release("1.0.0", "2.0.0", 0);
+    test.run_looking(600, |test| assert!(ready(test) >= 2, "{}", test.message()));
+    assert_eq!(test.versions(), ["3 bot:2.0.0 brief", "none"], "{}", test.message());
+}
+
+#[test]
+fn releases_while_git_is_down_cause_no_loop_of_fetches() {
+    let mut test = with_deadline(2, STEPS);
+    test.repository.set_reachable(false);
+    test.release("1.0.0", "2.0.0", 20);
+    test.release("2.0.0", "3.0.0", 0);
+    let mut passes = 0;
+    test.run_looking(10, |_| {
+        passes += 1;
+        assert!(passes < 50);
+    });
+}
+
+#[test]
+fn a_test_in_place_is_aborted_while_git_is_down() {
+    let mut test = installed();
+    test.release("replicas: 0", "replicas: 2", 0);
+    test.push_files(&[(AGENT, app::in_place("Deployment", app::CHECK))]);
+    test.add_pod_fault("bot:2.0.0", json!({"startsIn": 1_000_000}));
+    test.release("1.0.0", "2.0.0", 10);
+    test.repository.set_reachable(false);
+    test.restart();
+    test.run_for(5);
+    test.request_abort();
+    test.run_for(10);
+    assert!(test.message().contains("aborted"), "{}", test.message());
+}
