@@ -12,6 +12,7 @@ use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployment::Deployment;
 use crate::rollout::rules::outcome::Transition;
 use crate::rollout::rules::pods::missing::{self, PATIENCE};
+use crate::rollout::rules::pods::registration;
 use crate::rollout::rules::wait_end::WaitEnd;
 use crate::rollout::state::active::Phase;
 use crate::rollout::state::pods::Standstill;
@@ -106,5 +107,5 @@ fn step_started_at(state: &RolloutState) -> Option<Timestamp> {
 }
 
 fn deadline(agent: &AgentContext<'_>) -> SignedDuration {
-    agent.progress_deadline().max(SHORTEST_DEADLINE)
+    agent.progress_deadline().max(SHORTEST_DEADLINE).max(registration::delay(agent).saturating_mul(2))
 }

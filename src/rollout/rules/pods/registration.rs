@@ -22,7 +22,7 @@ fn configured_delay(agent: &AgentContext<'_>) -> Option<SignedDuration> {
     parse_duration(agent.edited_object().annotation(REGISTRATION_DELAY_ANNOTATION)?).ok()
 }
 
-fn delay(agent: &AgentContext<'_>) -> SignedDuration {
+pub(crate) fn delay(agent: &AgentContext<'_>) -> SignedDuration {
     let default = pod_source(&agent.world.agent).template().map(|_| agent.safeguards.registration_delay);
     configured_delay(agent).or(default).unwrap_or_default()
 }

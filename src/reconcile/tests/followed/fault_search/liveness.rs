@@ -55,6 +55,7 @@ struct LivenessSearch {
     rollout: String,
     /// The tags of the releases so far.
     tags: Vec<String>,
+    has_git: bool,
     has_metrics: Arc<AtomicBool>,
     /// Whether ready pods can crash, or may have to make room in a quota.
     may_lose_pods: bool,
@@ -88,6 +89,7 @@ impl LivenessSearch {
             setup,
             rollout,
             tags: Vec::new(),
+            has_git: true,
             has_metrics,
             may_lose_pods: has_quota,
             must_serve: None,
@@ -234,6 +236,7 @@ impl LivenessSearch {
     fn set_git(&mut self, is_reachable: bool) {
         self.run.trial.log(&format!("git is reachable: {is_reachable}"));
         self.run.trial.simulation.repository.set_reachable(is_reachable);
+        self.has_git = is_reachable;
     }
 
     fn on_trial(&mut self) -> Option<String> {
@@ -252,9 +255,25 @@ impl LivenessSearch {
         if self.on_trial() == Some(rollout) { Err("the abort has no effect".to_owned()) } else { Ok(()) }
     }
 
+    /// While git stays down, nothing has to go live. The status must be true, and an abort work.
+    fn check_without_git(&mut self) -> Result<(), String> {
+        self.run_for(SignedDuration::from_mins(12))?;
+        let (health, is_at_rest, has_ready_pod) = self.run.with(|test| {
+            let view = wording::view(test);
+            (view.health, view.status.rollout.is_none(), test.cluster.pods().iter().any(|pod| pod.is_available))
+        });
+        if health == AgentHealth::Healthy && !(is_at_rest && has_ready_pod) {
+            return Err("the agent is not healthy".to_owned());
+        }
+        self.abort()
+    }
+
     /// Returns how long the good release takes.
     fn recover(&mut self) -> Result<SignedDuration, String> {
         self.run.trial.end_faults();
+        if !self.has_git {
+            self.check_without_git()?;
+        }
         self.set_git(true);
         self.has_metrics.store(true, Ordering::Relaxed);
         self.must_serve = (!self.may_lose_pods).then_some(false);
@@ -280,6 +299,17 @@ impl LivenessSearch {
                 && test.live(Kind::AGENT_ROLLOUT, "agent").unwrap().at("/status/active").is_none()
                 && test.health().0 == AgentHealth::Healthy
         })
+    }
+
+    /// Whether the requests of users reach an available pod.
+    fn is_served(&self) -> bool {
+        let cluster = &self.run.trial.simulation.cluster;
+        let weight = |kind, pointer| cluster.live(&key(kind, "agent-rollout"))?.integer(pointer);
+        let routed = weight(Kind::VIRTUAL_SERVICE, "/spec/http/0/route/1/weight")
+            .or(weight(Kind::HTTP_ROUTE, "/spec/rules/0/backendRefs/1/weight"));
+        let selector = cluster.live(&key(Kind::SERVICE, "agent")).unwrap().spec()["selector"].to_string();
+        let reaches_canary = routed.map_or(!selector.contains("stable"), |weight| weight > 0);
+        cluster.pods().iter().any(|pod| pod.is_available && (reaches_canary || pod.deployment.name != "agent-canary"))
     }
 
     fn pods(&mut self) -> String {
@@ -309,13 +339,7 @@ impl Search for LivenessSearch {
             self.last_seen = seen;
         }
         if let Some(has_served) = self.must_serve {
-            let cluster = &self.run.trial.simulation.cluster;
-            let service = cluster.live(&key(Kind::SERVICE, "agent")).unwrap();
-            let is_hidden = service.spec()["selector"].to_string().contains("stable") && self.rollout.ends_with("{}");
-            let serves = cluster
-                .pods()
-                .iter()
-                .any(|pod| pod.is_available && !(is_hidden && pod.deployment.name == "agent-canary"));
+            let serves = self.is_served();
             if has_served && !serves {
                 return Err("the last ready pod was removed".to_owned());
             }
