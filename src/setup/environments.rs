@@ -31,6 +31,14 @@ pub(super) struct OwnRelease {
     pub(super) file: Option<TreePath>,
 }
 
+impl OwnRelease {
+    /// Whether Argo CD sets this Helm value itself, which overrides all files.
+    pub(super) fn has_parameter(&self, name: &str) -> bool {
+        let sources = items(&self.spec["sources"]).chain([&self.spec["source"]]);
+        sources.flat_map(|source| items(&source["helm"]["parameters"])).any(|parameter| parameter["name"] == name)
+    }
+}
+
 impl TeamRepository<'_> {
     /// `None`: it is unknown, or the repository defines several that fit.
     pub(super) fn own_release(&self, app: &DeployedApp<'_>) -> Option<OwnRelease> {
@@ -63,19 +71,30 @@ impl TeamRepository<'_> {
         named.filter(|path| self.yaml.contains_key(&TreePath::new(path))).collect()
     }
 
-    /// The kustomization that has the last word on an app.
-    pub(super) fn own_overlay(&self, app: &DeployedApp<'_>, release: Option<&OwnRelease>) -> Option<TreePath> {
-        let named = release.into_iter().flat_map(|release| self.paths_of(&release.spec));
+    /// The kustomization that has the last word on an app, whose Deployment is in these `files`.
+    pub(super) fn own_overlay(&self, app: &DeployedApp<'_>, files: &[TreePath]) -> Option<TreePath> {
+        let named = self.own_release(app).map(|release| self.paths_of(&release.spec)).unwrap_or_default();
         let of_user = (!self.named.is_empty()).then(|| self.named.to_owned());
-        if let Some(file) = named.chain(of_user).find_map(|path| self.kustomization_in(&path)) {
+        if let Some(file) = named.into_iter().chain(of_user).find_map(|path| self.kustomization_in(&path)) {
             return Some(file);
         }
-        let is_of_namespace = |file: &TreePath| {
-            self.documents(file).iter().any(|document| document["namespace"] == app.deployment.namespace())
-        };
-        let all = bases(self.yaml).into_keys().filter_map(|directory| self.kustomization_in(&directory));
-        let [only] = Vec::from_iter(all.filter(is_of_namespace)).try_into().ok()?;
+        let mut in_namespace = Vec::new();
+        for overlay in BTreeSet::from_iter(files.iter().flat_map(|file| self.overlays_of(file))) {
+            let file = self.kustomization_in(&overlay)?;
+            // An overlay without a namespace could be that of the app, too.
+            if self.documents(&file).pop()?["namespace"].as_str()? == app.deployment.namespace() {
+                in_namespace.push(file);
+            }
+        }
+        let [only] = in_namespace.try_into().ok()?;
         Some(only)
+    }
+
+    /// The kustomizations that are built from a `file`, and are no base of another one.
+    fn overlays_of(&self, file: &TreePath) -> Vec<String> {
+        let bases = bases(self.yaml);
+        let is_overlay = |directory: &&String| !bases.values().flatten().any(|base| base == *directory);
+        bases.keys().filter(is_overlay).filter(|overlay| self.is_built_from(overlay, file)).cloned().collect()
     }
 
     /// Everything that reads a `file`, if that is more than one app.
@@ -125,13 +144,8 @@ impl TeamRepository<'_> {
             }
         }
         // A pipeline can apply an overlay, too.
-        let bases = bases(self.yaml);
-        let is_overlay = |directory: &&String| !bases.values().flatten().any(|base| base == *directory);
-        for overlay in bases.keys().filter(is_overlay) {
-            if !applied.contains(overlay) && self.is_built_from(overlay, file) {
-                readers.insert(format!("the kustomization ./{overlay}"));
-            }
-        }
+        let others = self.overlays_of(file).into_iter().filter(|overlay| !applied.contains(overlay));
+        readers.extend(others.map(|overlay| format!("the kustomization ./{overlay}")));
         readers
     }
 

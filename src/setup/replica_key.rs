@@ -1,18 +1,17 @@
 //! Finds the value that scales a Deployment to zero, and nothing else.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 
 use serde_json::{Value, json};
 
 use super::chart_trial::ChartTrial;
-use super::environments::DeployedApp;
+use super::environments::{DeployedApp, OwnRelease};
 use super::layout::{below, is_in};
 use super::repository::{TeamRepository, has_live_image};
-use super::revert_paths::release_name;
 use crate::ids::TreePath;
 use crate::object::fields::{changed_keys, dotted, put};
 use crate::object::{Object, ObjectKey, items};
+use crate::text::some_of;
 
 /// Where a HelmRelease and an Application have their values.
 const INLINE_VALUES: [&str; 2] = ["/spec/values", "/spec/source/helm/valuesObject"];
@@ -32,15 +31,30 @@ pub(crate) struct ReplicaKey {
     /// `None`: the Helm values of the environment are unknown.
     file: Option<TreePath>,
     /// Everything that reads the file, if that is more than this app.
-    pub(crate) shared_by: BTreeSet<String>,
+    shared_by: BTreeSet<String>,
 }
 
-impl fmt::Display for ReplicaKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.file {
-            Some(file) => write!(f, "`{}` in {file}", self.name),
-            None => write!(f, "`{}` in the Helm values of this environment", self.name),
+impl ReplicaKey {
+    /// The step that sets it to 0. `more` continues its first sentence.
+    pub(crate) fn advice(&self, more: &str) -> String {
+        let name = &self.name;
+        let Some(file) = &self.file else {
+            return format!(
+                "Set `{name}` in the Helm values of this environment to 0{more}.\n   \
+                 Do not use a file that other environments read, because they would lose their pods."
+            );
+        };
+        let entry = name.strip_prefix("replicas[").and_then(|rest| rest.strip_suffix("].count"));
+        let yaml = entry.map(|name| format!(" That is `replicas: [{{name: {name}, count: 0}}]`.")).unwrap_or_default();
+        if self.shared_by.is_empty() {
+            return format!("Set `{name}` in {file} to 0{more}.{yaml}");
         }
+        format!(
+            "Set `{name}` to 0{more}, in a new values file or overlay that only this environment reads.\n   \
+             warning: {file} seems to be read by {}.\n   \
+             If you set it there, each app that Serin does not guard loses its pods.",
+            some_of(&self.shared_by)
+        )
     }
 }
 
@@ -75,12 +89,12 @@ impl TeamRepository<'_> {
     ) -> Option<ReplicaKey> {
         let mut keys = self.keys_in_manifests(app, paths);
         let others = self.keys_in_manifests(app, unconfirmed);
-        let is_known = !keys.is_empty() || !others.is_empty();
+        let files = Vec::from_iter(keys.iter().chain(&others).filter_map(|key| key.file.clone()));
         let only = if keys.len() == 1 && others.is_empty() { keys.pop() } else { None };
-        if !is_known || only.as_ref().is_some_and(|key| key.shared_by.is_empty()) {
+        if files.is_empty() || only.as_ref().is_some_and(|key| key.shared_by.is_empty()) {
             return only;
         }
-        let overlay = self.own_overlay(app, self.own_release(app).as_ref());
+        let overlay = self.own_overlay(app, &files);
         let name = format!("replicas[{}].count", app.deployment.name());
         overlay.map(|file| self.key_in(&file, name, app)).or(only)
     }
@@ -132,7 +146,8 @@ impl TeamRepository<'_> {
     ) -> Option<ReplicaKey> {
         let possible = paths | unconfirmed;
         let mut all = Vec::from_iter(self.files_in(&possible).flat_map(|file| self.values_in(file)));
-        let own = self.own_layers(app, trial, paths, &all);
+        let release = self.own_release(app);
+        let own = self.own_layers(release.as_ref(), trial, paths, &all);
         let mut values = Vec::from_iter(own.iter().map(|layer| layer.values.clone()));
         // With an autoscaler, most charts omit the replicas. The next steps say to remove it.
         if all.iter().chain(&own).any(|layer| layer.values["autoscaling"]["enabled"] == true) {
@@ -151,37 +166,38 @@ impl TeamRepository<'_> {
         let winning = layers.iter().rposition(|layer| layer.values.pointer(&key).is_some());
         let is_live = winning.is_none_or(|at| layers[at].values.pointer(&key) == trial.deployment.at("/spec/replicas"));
         let mut places = Vec::new();
-        if is_live && trial.gives_live_image(&values) {
+        let is_overridden = release.is_some_and(|release| release.has_parameter(&dotted(&key)));
+        if is_live && !is_overridden && trial.gives_live_image(&values) {
             for layer in &layers[winning.unwrap_or(0)..] {
                 let place = self.key_in(layer.file, dotted(&format!("{}{key}", layer.prefix)), app);
-                places.push((place.shared_by.is_empty(), layer.prefix.is_empty(), place));
+                let rank = (place.shared_by.is_empty(), names_environment(layer.file, trial), layer.prefix.is_empty());
+                places.push((rank, place));
             }
         }
-        // Of equal places, this takes the last.
-        let best = places.into_iter().max_by_key(|(is_own, is_values_file, _)| (*is_own, *is_values_file));
+        // Prefer an unshared file, then a telling name, then a values file, and then the last one.
+        let best = places.into_iter().max_by_key(|(rank, _)| *rank);
         let unknown = || ReplicaKey { name: dotted(&key), file: None, shared_by: BTreeSet::new() };
-        Some(best.map_or_else(unknown, |(.., place)| place))
+        Some(best.map_or_else(unknown, |(_, place)| place))
     }
 
     /// The values that the app adds to those of the chart, of which the last wins. Without a release
     /// that names them, they are the only ones in `paths`, or those with the name of the environment.
     fn own_layers<'f>(
         &'f self,
-        app: &DeployedApp<'_>,
+        release: Option<&OwnRelease>,
         trial: &ChartTrial<'_>,
         paths: &BTreeSet<String>,
         all: &[ValuesLayer<'f>],
     ) -> Vec<ValuesLayer<'f>> {
-        let release = self.own_release(app);
         let mut layers = Vec::new();
-        for path in self.values_files(release.as_ref()) {
+        for path in self.values_files(release) {
             let Some((file, _)) = self.yaml.get_key_value(&TreePath::new(path)) else { continue };
             let empty = || ValuesLayer { file, prefix: "", values: json!({}) };
             layers.push(self.values_in(file).pop().unwrap_or_else(empty));
         }
-        let defining = release.and_then(|release| release.file);
-        layers.extend(all.iter().filter(|layer| Some(layer.file) == defining.as_ref()).cloned());
-        if !layers.is_empty() {
+        let defining = release.and_then(|release| release.file.as_ref());
+        layers.extend(all.iter().filter(|layer| Some(layer.file) == defining).cloned());
+        if !layers.is_empty() || release.is_some() {
             return layers;
         }
         let mut found = all.to_vec();
@@ -220,13 +236,12 @@ impl TeamRepository<'_> {
     }
 }
 
-/// Whether the path of a `file` has a word of the app's namespace or release that the chart's lacks.
+/// Whether a `file` or its directory is named after the app's namespace, as `values-staging.yaml`
+/// is. A part of the name is not enough, because `prod` is a part of `pre-prod`.
 fn names_environment(file: &TreePath, trial: &ChartTrial<'_>) -> bool {
-    fn words(text: &str) -> BTreeSet<&str> {
-        text.split(|letter: char| !letter.is_ascii_alphanumeric()).collect()
-    }
-    let environment = format!("{} {}", trial.deployment.namespace(), release_name(trial.deployment));
-    !(&words(file.as_str()) - &words(trial.chart)).is_disjoint(&words(&environment))
+    let path = file.as_str().rsplit_once('.').map_or(file.as_str(), |(path, _extension)| path);
+    let mut names = path.strip_prefix(trial.chart).unwrap_or(path).rsplit('/').take(2);
+    names.any(|name| name.replacen("values", "", 1).trim_matches(['-', '.', '_']) == trial.deployment.namespace())
 }
 
 /// Compares the objects with 1 and with 0 at the JSON pointer `key`.

@@ -503,13 +503,7 @@ fn how_to_scale_down(
         .map(|object| format!(", and remove {} (in most charts, `autoscaling.enabled: false`)", object.key()))
         .unwrap_or_default();
     match key {
-        Some(key) if key.shared_by.is_empty() => format!("Set {key} to 0{autoscaler}."),
-        Some(key) => format!(
-            "Set {key} to 0{autoscaler}.\n   \
-             warning: this file is read by {}.\n   \
-             An app that Serin does not guard would lose its pods, so set the value for this environment only.",
-            some_of(&key.shared_by)
-        ),
+        Some(key) => key.advice(&autoscaler),
         None if is_fixed => format!(
             "Set the replicas of {} to 0{autoscaler}.\n   \
              No value of the chart does that. Edit its template, or patch the Deployment with a Helm post-renderer.",

@@ -232,8 +232,7 @@ impl Controller {
         match deploy_state {
             DeployState::Settling { manifest, until } => {
                 next.later.push((again, until));
-                // A failed fetch wakes the agent, and is repeated anyway.
-                if (seen.is_new() || seen.has_new_chart_label()) && source.remote.fetch_failure().is_none() {
+                if seen.is_new() || seen.has_new_chart_label() {
                     // The tool may have fetched a commit before Serin.
                     next.now.push(Task::Fetch(source.options.name.clone()));
                 }

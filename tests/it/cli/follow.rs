@@ -142,6 +142,9 @@ fn init_names_the_values_of_this_environment_and_warns_of_shared_ones() {
     let own = application("assistant", "values.yaml, a.yaml, common.yaml");
     let only_common = application("assistant", "common.yaml");
     let prod = application("prod", "values-prod.yaml, common.yaml");
+    let without_values = application("assistant", "");
+    let namesake =
+        application("assistant", "values-prod.yaml").replace("spec: {", "spec: {destination: {namespace: prod}, ");
     let set = "kind: ApplicationSet\nmetadata: {name: all}\n\
                spec: {template: {spec: {source: {path: chart, helm: {valueFiles: [common.yaml, 'values-{{env}}.yaml']}}}}}";
     let common = ("chart/common.yaml", "team: shop");
@@ -149,17 +152,18 @@ fn init_names_the_values_of_this_environment_and_warns_of_shared_ones() {
         (&[("chart/values-shop.yaml", "model: small")][..], "chart/values-shop.yaml", None),
         (&[("chart/values-shop.yaml", "model: small"), ("set.yaml", set)], "chart/values-shop.yaml", None),
         (&[], "the Helm values of this environment", None),
+        (&[("chart/values-shop-prod.yaml", "model: small")], "the Helm values of this environment", None),
+        (&[("own.yaml", &without_values), ("prod.yaml", &namesake)], "the Helm values of this environment", None),
         (&[("own.yaml", &own), ("prod.yaml", &prod), ("chart/a.yaml", "# empty"), common], "chart/a.yaml", None),
         (&[("own.yaml", &only_common), ("prod.yaml", &prod), common], "chart/common.yaml", Some("Application prod")),
         (&[("own.yaml", &only_common), ("set.yaml", set), common], "chart/common.yaml", Some("ApplicationSet all")),
     ] {
         let text = init(&repository(&[&chart, files].concat()), DEPLOYMENT);
-        assert!(text.contains(&format!("Set `replicaCount` in {key} to 0.")), "{text}");
-        let found = text.lines().find(|line| line.contains("warning: this file is read by"));
-        assert!(
-            found.is_some() == warning.is_some() && found.unwrap_or_default().contains(warning.unwrap_or_default()),
-            "{text}"
-        );
+        let expected = match warning {
+            None => format!("Set `replicaCount` in {key} to 0."),
+            Some(_) => format!("warning: {key} seems to be read by"),
+        };
+        assert!(text.contains(&expected) && text.contains(warning.unwrap_or_default()), "{text}");
     }
 }
 
@@ -172,12 +176,12 @@ fn init_names_the_overlay_of_this_environment_and_warns_of_a_shared_base() {
         init(&repository(&[base, overlays].concat()), DEPLOYMENT)
     };
     let text = with_overlays("shop");
-    assert!(text.contains("Set `replicas[assistant].count` in a/kustomization.yaml to 0.\n   Push"), "{text}");
-    let text = with_overlays("staging");
     assert!(
-        text.contains("base/bot.yaml to 0.\n   warning: this file is read by the kustomization ./a, the"),
+        text.contains("Set `replicas[assistant].count` in a/kustomization.yaml to 0. That is `replicas: ["),
         "{text}"
     );
+    let text = with_overlays("staging");
+    assert!(text.contains("warning: base/bot.yaml seems to be read by the kustomization ./a, the"), "{text}");
 }
 
 #[test]
