@@ -95,8 +95,10 @@ impl Controller {
         let other_syncs = self.retract_decisions(&pass, &world, &evaluation)?;
 
         // 4. Carry out the plan.
+        // Each failed fetch wakes the agents that wait for it, so another one at once would loop.
+        let awaits_retry = evaluation.awaits_fetch && world.blockers.git == GitReach::Unreachable;
         let mut next = self.finish_pass(leading, &pass, &applied, &world, evaluation, now).await?;
-        next.now.extend(applied.next.now);
+        next.now.extend(applied.next.now.into_iter().filter(|task| !(awaits_retry && matches!(task, Task::Fetch(_)))));
         next.now.extend(other_syncs);
         next.later.extend(applied.retry);
         next.later.extend(applied.next.later);
