@@ -3,6 +3,7 @@
 use jiff::Timestamp;
 use serde::Serialize;
 
+use crate::api::conditions::{ConditionType, Reason};
 use crate::api::duration::after;
 use crate::api::switches::emergency_abort;
 use crate::api::workload::Isolation;
@@ -10,7 +11,6 @@ use crate::api::workload::progress_deadline;
 use crate::api::{AgentRuntime, Pause, RollbackMode, Step};
 use crate::object::Object;
 use crate::rollout::Deployment;
-use crate::rollout::rules::pods::missing::PATIENCE;
 use crate::rollout::rules::waiting::WaitCause;
 use crate::rollout::state::PodProgress;
 use crate::rollout::state::active::{Phase, StepProgress};
@@ -26,6 +26,12 @@ pub struct NextEvent {
     pub at: Option<Timestamp>,
     /// What happens, such as `step 4: setWeight 100`.
     pub what: String,
+}
+
+fn has_failing_pods(agent: &Object) -> bool {
+    let condition = agent.condition(&ConditionType::PodsReady.to_string());
+    let lasting = [Reason::PodsFailing, Reason::ProgressDeadlineExceeded];
+    condition.is_some_and(|condition| lasting.iter().any(|reason| condition["reason"] == *reason.to_string()))
 }
 
 /// What happens next. `None`: there is no rollout, or its deadline has passed.
@@ -45,10 +51,8 @@ pub(super) fn next_event(
     let (started_at, pods) = match &rollout.phase {
         Phase::Stepping(StepProgress { step_started_at, pods, .. }) => (*step_started_at, pods),
         Phase::AwaitingPromotion { since, pods, .. } => (*since, pods),
-        Phase::Promoting
-            if state.pods.standstill.is_some_and(|standstill| now >= after(standstill.since, PATIENCE)) =>
-        {
-            return event(None, "the promotion goes on when it gets its pods; to replace it, deploy a fix");
+        Phase::Promoting if has_failing_pods(agent) => {
+            return event(None, "the promotion goes on when it gets its pods; remove the cause, or deploy a fix");
         }
         Phase::Promoting => {
             return event(None, "traffic moves to stable, and the candidate's pods are deleted");

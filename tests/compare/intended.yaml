@@ -175,3 +175,17 @@
     place: ^Deployment/bot-canary\.metadata\.ownerReferences\[1\]\.(apiVersion|kind|name|uid)$
     old: '"(apps/v1|Deployment|bot|UID)"'
     new: \(absent\)
+  - why: A newer release replaces a rollback in which stable gets no pod.
+    note: A promotion or a rollback without pods kept a newer release from starting
+    kind: scenario
+    input: ' followed .*stable_fails'
+    old: 'status: replaced by a newer release: waiting for 1 ready pod of stable; .*'
+    new: 'status: step 1: .*; pods of an earlier candidate serve until others do.*'
+    diverges: true
+  - why: "`serin init` lets a new source accept a renamed ServiceAccount."
+    unnoticed: The command writes new files, and existing sources keep their lists.
+    kind: example
+    input: ^serin init
+    place: \.serviceAccounts\[0\]$
+    old: \(absent\)
+    new: '"FromFollowedDeployment"'

@@ -49,14 +49,18 @@ impl MeasurementAccess for AgentAccess<'_> {
             };
         }
         let mut pods = pods_of(self.cluster, &live).await.map_err(text)?;
-        pods.retain(|pod| pod.label(TRACK_LABEL) == Some(side.label()));
-        if side == AgentSide::Candidate {
-            // A test must not reach the pods of an earlier candidate, which serve beside this one.
-            let state = self.cluster.get(&ObjectKey::agent_rollout(self.agent)).await.map_err(text)?;
-            if let Some(state) = state.filter(|state| state.at("/status/pods/inherited").is_some()) {
-                pods.retain(|pod| pod.annotation(VERSION_ANNOTATION) == state.text("/status/active/candidate/digest"));
-            }
-        }
+        let state = self.cluster.get(&ObjectKey::agent_rollout(self.agent)).await.map_err(text)?;
+        let has_inherited_pods = state.as_ref().is_some_and(|state| state.at("/status/pods/inherited").is_some());
+        let version = match side {
+            AgentSide::Stable => "/status/active/stable",
+            AgentSide::Candidate => "/status/active/candidate/digest",
+        };
+        let version = state.as_ref().and_then(|state| state.text(version));
+        pods.retain(|pod| match pod.annotation(VERSION_ANNOTATION) {
+            // The canary Deployment also has pods of an earlier release, which may now be stable's.
+            Some(of_pod) if has_inherited_pods => Some(of_pod) == version,
+            _ => pod.label(TRACK_LABEL) == Some(side.label()),
+        });
         Ok(pods)
     }
 

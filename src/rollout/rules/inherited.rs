@@ -51,6 +51,7 @@ pub(super) fn next(agent: &AgentContext<'_>, state: &RolloutState) -> Option<Inh
     let is_replaced = canary.digest.as_ref() == Some(&rollout.candidate.digest)
         && canary.is_observed
         && canary.pods <= canary.updated
+        && (canary.updated > 0 || !rollout.is_on_trial())
         && agent.inherited_pods.is_empty();
     if is_replaced && agent.world.deployments_are_current {
         return None;
@@ -86,9 +87,15 @@ fn kept(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &PodRecord) -
         return 0;
     }
     let mut kept = agent.serving_inherited_pods().min(agent.total_replicas().saturating_sub(available));
-    // Without a newer release, only stable can take the traffic from a rejected version.
-    if inherited.is_rejected && matches!(rollout.phase, Phase::RollingBack { reason } if !reason.is_replacement()) {
-        kept = kept.min(rollback::room_for_candidate(agent, record));
+    // Without a newer release, only stable can end this, so it needs room.
+    if matches!(rollout.phase, Phase::RollingBack { reason } if !reason.is_replacement()) {
+        if inherited.is_rejected {
+            kept = kept.min(rollback::room_for_candidate(agent, record));
+        } else if let Some(room) = record.room {
+            // The failed candidate's pod stays as long as its Deployment, and stable needs one more.
+            let serving = room.saturating_sub(2).max(rollback::half(agent));
+            kept = kept.min(serving.saturating_sub(available));
+        }
     }
     inherited.at_most.map_or(kept, |at_most| kept.min(at_most))
 }
@@ -120,11 +127,13 @@ pub(super) fn keep(
     record: &PodRecord,
     mut targets: DeploymentTargets,
 ) -> DeploymentTargets {
-    if agent.inherited_pods.is_empty() {
+    let Some(inherited) = record.inherited else { return targets };
+    // The pod that was given up has not helped, and nothing serves.
+    if agent.inherited_pods.is_empty() && room::is_full(agent) {
         return targets;
     }
     targets.candidate = targets.candidate.at_least(kept(agent, rollout, record));
-    if let Some(at_most) = record.inherited.and_then(|inherited| inherited.at_most) {
+    if let Some(at_most) = inherited.at_most {
         // The rolling update needs the free room for each of its pods.
         targets.candidate = targets.candidate.at_most(at_most.max(1));
     }

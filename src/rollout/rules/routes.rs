@@ -14,7 +14,7 @@ use crate::rollout::input::serving::Serving;
 use crate::rollout::rules::pods::room;
 use crate::rollout::rules::replicas::{self, DeploymentTarget, DeploymentTargets};
 use crate::rollout::rules::waiting::Wait;
-use crate::rollout::rules::{draining, inherited, isolation, rollback};
+use crate::rollout::rules::{draining, inherited, isolation, rollback, standstill};
 use crate::rollout::state::active::{ActiveRollout, Phase};
 use crate::workload::AgentSide;
 
@@ -56,6 +56,10 @@ fn weight(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>) -> Option<W
         return None;
     }
     let live = agent.routes.and_then(|routes| routes.weight).unwrap_or_default();
+    // The context knows of inherited pods only after the hand-over is recorded.
+    if agent.state.rollout().is_some_and(|recorded| *recorded != rollout.id) && standstill::is_stuck(agent) {
+        return Some(live);
+    }
     if let Some(weight) = inherited::weight(agent, rollout) {
         return Some(weight.min(live));
     }

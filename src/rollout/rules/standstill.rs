@@ -10,13 +10,15 @@ use jiff::{SignedDuration, Timestamp};
 use crate::api::duration::{after, elapsed, render_duration};
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployment::Deployment;
+use crate::rollout::input::pod::{Pod, PodState};
 use crate::rollout::rules::outcome::Transition;
 use crate::rollout::rules::pods::missing::{self, PATIENCE};
-use crate::rollout::rules::pods::registration;
+use crate::rollout::rules::pods::{registration, room};
 use crate::rollout::rules::wait_end::WaitEnd;
 use crate::rollout::state::active::Phase;
 use crate::rollout::state::pods::Standstill;
 use crate::rollout::state::recorded::RolloutState;
+use crate::workload::AgentSide;
 
 /// A progress deadline is about pods, and can be too short for a load balancer or a git server.
 const SHORTEST_DEADLINE: SignedDuration = SignedDuration::from_mins(10);
@@ -33,7 +35,23 @@ pub(super) fn is_stuck(agent: &AgentContext<'_>) -> bool {
     let mut deployments = agent.stable_deployment.iter().chain(&agent.candidate_deployment);
     // In a full quota, Serin asks for fewer pods than the agent needs.
     let lacks_pods = deployments.any(Deployment::lacks_pods) || agent.state.pods.room.is_some();
-    elapsed(standstill.since, agent.now) >= if lacks_pods { PATIENCE } else { deadline(agent) }
+    let is_failing = lacks_pods && !expects_pods(agent);
+    elapsed(standstill.since, agent.now) >= if is_failing { PATIENCE } else { deadline(agent) }
+}
+
+/// Whether missing pods are on their way, as in a slow promotion or one in a tight quota.
+fn expects_pods(agent: &AgentContext<'_>) -> bool {
+    // The candidate's pods have shown how long this version needs.
+    let usual_start = agent.pods_of(AgentSide::Candidate).filter_map(Pod::start_duration).min().unwrap_or_default();
+    let patience = PATIENCE.max(usual_start.saturating_mul(2));
+    let is_unready =
+        |pod: &&Pod<'_>| !matches!(pod.state, PodState::Ready | PodState::Terminating | PodState::OverLimit);
+    let unready = Vec::from_iter(agent.all_pods().filter(is_unready));
+    if !unready.is_empty() && !room::is_any_terminating(agent) {
+        return unready.iter().all(|pod| pod.broken_since().is_none() && elapsed(pod.since, agent.now) < patience);
+    }
+    let is_registering = |side| registration::unregistered(agent, &agent.state.pods, side) > 0;
+    room::is_being_freed(agent) || is_registering(AgentSide::Stable) || is_registering(AgentSide::Candidate)
 }
 
 /// Records the standstill, and says what to do about one that is past its deadline.
@@ -48,6 +66,10 @@ pub(super) fn update(agent: &AgentContext<'_>, next: &mut Transition) {
     let times = [after(standstill.since, PROGRESS_INTERVAL), after(standstill.since, PATIENCE), due];
     if let Some(at) = times.into_iter().find(|at| *at > agent.now) {
         next.wake_by(at);
+    }
+    // No event says that a starting pod has taken too long.
+    if agent.candidate.is_some() && next.state.active.as_ref().is_some_and(|rollout| !rollout.is_on_trial()) {
+        next.wake_by(after(agent.now, PROGRESS_INTERVAL));
     }
     // Missing pods have degraded the agent already, with the words of Kubernetes.
     if agent.now >= due && missing::to_report(agent, &next.state.pods).is_none() {

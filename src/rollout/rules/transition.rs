@@ -380,7 +380,10 @@ fn awaiting_promotion(
 /// The spec has the candidate's version, and stable rolls to it.
 fn promoting(agent: &AgentContext<'_>, rollout: &ActiveRollout, state: &RolloutState) -> PhaseOutcome {
     if agent.stable.digest != rollout.candidate.digest {
-        let is_revert = agent.stable.digest == rollout.stable;
+        // After `serin promote`, the next release of a followed Deployment also restores the old spec.
+        let is_released = agent.world.other_tool.is_some()
+            && agent.candidate.as_ref().is_some_and(|newer| newer.digest != rollout.candidate.digest);
+        let is_revert = agent.stable.digest == rollout.stable && !is_released;
         let reason = if is_revert { RollbackReason::PromotionReverted } else { RollbackReason::Superseded };
         return PhaseOutcome::RollBack(reason);
     }
@@ -408,7 +411,8 @@ fn rolling_back(agent: &AgentContext<'_>, rollout: &ActiveRollout, state: &Rollo
     if agent.is_candidate_gone() || keeps_serving && start::can_start(agent, state) {
         return PhaseOutcome::Finish;
     }
-    if standstill::is_stuck(agent)
+    // Inherited pods show that stable was stuck before this rollout.
+    if (standstill::is_stuck(agent) || agent.serving_inherited_pods() > 0)
         && start::can_replace(agent, state)
         && let Some(pods) = inherited::from(agent, rollout, state)
     {

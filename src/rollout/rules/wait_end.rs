@@ -23,7 +23,7 @@ impl WaitReason {
             Self::Registration => "check why the pods keep restarting, or lower serin.dev/registration-delay",
             Self::DeploymentWatch | Self::WorkloadWatch(_) => "run `serin doctor` to check Serin's permissions",
             Self::Git { .. } | Self::PromotionPushed => "restore Serin's access to git",
-            Self::NotSynced => "check that Serin can read git, and apply the manifest",
+            Self::NotSynced => "correct the manifest, or restore Serin's access to git",
             Self::Settling => "stop what keeps changing the workload or its ConfigMaps",
             Self::EarlierCandidate | Self::CandidateRemoval => {
                 "check why the canary Deployment is not deleted, for example because of a finalizer"

@@ -67,6 +67,12 @@ impl RolloutReport {
         let (desired_weight, delivered_weight) = match (active, state.ready_pods_in_place()) {
             (None, _) => (Weight::ZERO, Weight::ZERO),
             (Some(_), Some(ready)) => (Weight::FULL, Weight::from_pods(ready.updated, ready.outdated)),
+            (Some(rollout), None) if state.pods.inherited.is_some() => {
+                // The canary Deployment also has pods that do not run the candidate.
+                let own = candidate.map_or(0, |canary| canary.available_of(&rollout.candidate.digest));
+                let all: u32 = deployments.iter().flatten().map(|deployment| deployment.available).sum();
+                (rollout.desired_weight(pods).unwrap_or_default(), Weight::from_pods(own, all - own))
+            }
             (Some(rollout), None) => (
                 rollout.desired_weight(pods).unwrap_or_default(),
                 delivered_weight(stable, candidate, &rollout.candidate.digest, routed),
@@ -252,6 +258,8 @@ fn message(agent: &AgentContext<'_>, next: &Transition, waiting: Option<&str>) -
     let unwritable = unwritable.map(|why| format!("Serin {cannot} commit its decisions: {why}"));
     let room =
         next.state.pods.room.filter(|_| next.state.active.is_some() || room::limits_stable(agent, &next.state.pods));
+    // That quota may only concern the replaced version.
+    let room = room.filter(|_| next.state.pods.inherited.is_none());
     let room = room.map(|pods| format!("a quota has room for only {}", counted(pods, "pod")));
     let sentences = [
         Some(message).filter(|message| !message.is_empty()),

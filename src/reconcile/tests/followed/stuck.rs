@@ -76,13 +76,16 @@ fn the_pods_of_a_stuck_promotion_outlast_a_bad_release_which_no_user_reaches() {
 
 #[test]
 fn a_promotion_that_gains_pods_is_not_replaced() {
-    let mut test = with_deadline(4, STEPS);
-    test.add_pod_fault("bot:2.0.0", json!({"startsIn": 45}));
-    test.release("1.0.0", "2.0.0", 0);
-    test.seconds_until(|test| test.message().starts_with("promoting"));
-    test.release("2.0.0", "3.0.0", 0);
-    test.seconds_until(|test| test.message().starts_with("step "));
-    assert_eq!((test.serving()[0], test.pods_of("agent-stable").as_str()), (4, "4 bot:2.0.0 brief"));
+    for (start, quota) in [(45, 99), (90, 99), (30, 5)] {
+        let mut test = with_deadline(4, STEPS);
+        test.set_quota(quota);
+        test.add_pod_fault("bot:2.0.0", json!({"startsIn": start, "endsIn": 30}));
+        test.release("1.0.0", "2.0.0", 0);
+        test.seconds_until(|test| test.message().starts_with("promoting"));
+        test.release("2.0.0", "3.0.0", 0);
+        test.seconds_until(|test| test.message().starts_with("step "));
+        assert_eq!((test.serving()[0], test.pods_of("agent-stable").as_str()), (4, "4 bot:2.0.0 brief"), "{start}");
+    }
 }
 
 #[test]
@@ -161,4 +164,43 @@ fn a_test_in_place_is_aborted_while_git_is_down() {
     test.request_abort();
     test.run_for(10);
     assert!(test.message().contains("aborted"), "{}", test.message());
+}
+
+#[test]
+fn the_room_of_the_last_ready_pod_goes_to_the_fix_and_not_to_stable() {
+    let mut test = with_deadline(2, STEPS);
+    test.add_pod_fault("bot:2.0.0", json!({"quota": 1, "endsIn": 5}));
+    test.release("1.0.0", "2.0.0", 400);
+    test.cluster.fail_pods(&key(Kind::DEPLOYMENT, "agent-stable"), PodCount::All);
+    test.set_quota(1);
+    test.release("2.0.0", "3.0.0", 120);
+    assert!(test.pods_of("agent-canary").contains("3.0.0") && test.serving() == [0, 1], "{}", test.message());
+}
+
+#[test]
+fn the_rollback_of_a_bad_release_ends_in_a_quota_once_stable_can_start_pods() {
+    let mut test = with_deadline(4, STEPS);
+    test.set_quota(5);
+    test.release("1.0.0", "2.0.0", 0);
+    test.seconds_until(|test| test.message().contains("pause"));
+    test.add_pod_fault(r#"/track":"stable""#, json!({"startsIn": 200}));
+    test.seconds_until(|test| test.pods_of("agent-stable").contains("2.0.0"));
+    test.release("brief", "rude", 0);
+    test.seconds_until(|test| test.message().contains("pods of an earlier candidate"));
+    test.run_looking(1800, |test| assert!(ready(test) >= 2, "{}", test.message()));
+    assert_eq!(test.versions(), ["4 bot:2.0.0 brief", "none"], "{}", test.message());
+}
+
+#[test]
+fn a_release_after_a_promotion_by_hand_is_not_called_a_revert() {
+    let mut test = with_deadline(2, STEPS);
+    test.add_pod_fault("bot:2.0.0", json!({"quota": 1}));
+    test.release("1.0.0", "2.0.0", 30);
+    test.steer("promote", "/status/active/id");
+    test.seconds_until(|test| test.message().starts_with("promoting"));
+    test.release("2.0.0", "3.0.0", 0);
+    test.run_looking(600, |test| {
+        assert!(!test.message().contains("reverted") && ready(test) > 0, "{}", test.message())
+    });
+    assert_eq!(test.versions(), ["2 bot:3.0.0 brief", "none"], "{}", test.message());
 }

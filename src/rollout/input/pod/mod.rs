@@ -276,6 +276,14 @@ impl<'a> Pod<'a> {
         is_broken.then(|| started.map_or(self.since, |started| started.max(self.since)))
     }
 
+    /// How long the containers of a ready pod have needed, without the time behind a gate.
+    pub(crate) fn start_duration(&self) -> Option<SignedDuration> {
+        let of_containers =
+            self.object.condition("ContainersReady").and_then(|ready| time(&ready["lastTransitionTime"]));
+        (self.state == PodState::Ready)
+            .then(|| of_containers.unwrap_or(self.since).duration_since(created(self.object)))
+    }
+
     /// Whether its containers have been started, and it is not ready.
     pub(crate) fn runs_unready(&self) -> bool {
         let has_run = |container: &Value| {

@@ -10,7 +10,7 @@ use crate::api::duration::after;
 use crate::ids::Weight;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployment::Deployment;
-use crate::rollout::input::pod::{Pod, PodState, created};
+use crate::rollout::input::pod::{Pod, PodState};
 use crate::rollout::rules::pods::missing::PATIENCE;
 use crate::rollout::rules::replicas::{DeploymentTarget, DeploymentTargets};
 use crate::rollout::rules::routes;
@@ -47,7 +47,7 @@ pub(crate) fn is_stuck(agent: &AgentContext<'_>, pod: &Pod<'_>) -> bool {
 
 fn end_of_start(pod: &Pod<'_>) -> Option<Timestamp> {
     let is_unready = !matches!(pod.state, PodState::Ready | PodState::Terminating | PodState::OverLimit);
-    is_unready.then(|| after(created(pod.object), PATIENCE))
+    is_unready.then(|| after(pod.since, PATIENCE))
 }
 
 /// Whether a version lacks pods because no node or no quota has room for them.
@@ -60,7 +60,12 @@ pub(crate) fn is_lacking(agent: &AgentContext<'_>, record: &PodRecord, side: Age
 /// Whether a quota refuses the candidate's next pod, and no pod is about to free room.
 pub(crate) fn is_full(agent: &AgentContext<'_>) -> bool {
     let is_refused = agent.candidate_deployment.as_ref().is_some_and(Deployment::is_over_quota);
-    is_refused && !is_any_terminating(agent) && agent.state.pods.room.is_some_and(|room| taking_room(agent) >= room)
+    is_refused && agent.state.pods.room.is_some() && !is_being_freed(agent)
+}
+
+/// Whether a pod is leaving, or has left room that no other pod has taken yet.
+pub(crate) fn is_being_freed(agent: &AgentContext<'_>) -> bool {
+    is_any_terminating(agent) || agent.state.pods.room.is_some_and(|room| taking_room(agent) < room)
 }
 
 /// Whether stable may have asked for fewer pods than the agent needs.
@@ -85,7 +90,7 @@ pub(crate) fn make_way(
     let stuck = count(agent.pods_of(AgentSide::Stable).filter(|pod| is_stuck(agent, pod)));
     let is_updating = stable.updated < stable.pods;
     let takes_over = agent.granted_weight(rollout) == Some(Weight::FULL) && canary.available > stable.available;
-    let limit = if agent.depends_on_candidate() || is_updating && stuck > 0 && takes_over {
+    let limit = if agent.depends_on_candidate() && stuck >= stable.pods || is_updating && stuck > 0 && takes_over {
         0
     } else if is_updating {
         // Kubernetes could choose the ready pods of the old template.
@@ -157,7 +162,7 @@ fn taking_room(agent: &AgentContext<'_>) -> u32 {
     count(agent.all_pods().chain(&agent.inherited_pods).filter(|pod| pod.state != PodState::OverLimit))
 }
 
-fn is_any_terminating(agent: &AgentContext<'_>) -> bool {
+pub(crate) fn is_any_terminating(agent: &AgentContext<'_>) -> bool {
     agent.all_pods().any(|pod| pod.state == PodState::Terminating)
 }
 

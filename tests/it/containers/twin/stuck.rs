@@ -47,3 +47,28 @@ async fn variant_a_fix_replaces_a_stuck_promotion_without_a_person() {
         .compare("fix for a stuck promotion", Limit::Plain, State::Healthy("1.2.0"), async { twins.release(&FIX) })
         .await;
 }
+
+/// Stable has no pod, so the tests compare the release with the pod of the promotion.
+#[tokio::test]
+#[ignore = "needs a node"]
+async fn variant_a_bad_release_is_rejected_during_a_stuck_promotion() {
+    let twins = with_stuck_promotion("twin-stuck-bad").await;
+    let releases = async {
+        twins.release(&[("prompt", "Say five days."), ("storage", "0")]);
+        twins.site.until("the release is reverted", || async { !twins.values().contains("five") }).await;
+        assert!(!twins.serin(&["status", AGENT]).stdout.contains("100% candidate"));
+        twins.release(&FIX);
+    };
+    twins.compare("bad release during a stuck promotion", Limit::Zero, State::Healthy("1.2.0"), releases).await;
+}
+
+/// The pod of the promotion uses the quota, so it has to go first.
+#[tokio::test]
+#[ignore = "needs a node"]
+async fn variant_a_fix_gets_the_quota_of_a_stuck_promotion() {
+    let twins = with_stuck_promotion("twin-stuck-quota").await;
+    // The plain app has no room for a rolling update.
+    twins.plain.kubectl(&["delete", "quota", "storage"]);
+    let fix = async { twins.release(&[("tag", "1.2.0"), ("storage", "5Mi")]) };
+    twins.compare("fix that needs the same quota", Limit::Detection, State::Healthy("1.2.0"), fix).await;
+}
