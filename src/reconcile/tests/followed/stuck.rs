@@ -200,7 +200,7 @@ fn a_release_after_a_promotion_by_hand_is_not_called_a_revert() {
     test.seconds_until(|test| test.message().starts_with("promoting"));
     test.release("2.0.0", "3.0.0", 0);
     test.run_looking(600, |test| {
-        assert!(!test.message().contains("reverted") && ready(test) > 0, "{}", test.message())
+        assert!(!test.message().contains("reverted") && ready(test) > 0, "{}", test.message());
     });
     assert_eq!(test.versions(), ["2 bot:3.0.0 brief", "none"], "{}", test.message());
 }
