@@ -56,10 +56,13 @@ impl MeasurementAccess for AgentAccess<'_> {
             AgentSide::Candidate => "/status/active/candidate/digest",
         };
         let version = state.as_ref().and_then(|state| state.text(version));
-        pods.retain(|pod| match pod.annotation(VERSION_ANNOTATION) {
+        pods.retain(|pod| {
             // The canary Deployment also has pods of an earlier release, which may now be stable's.
-            Some(of_pod) if has_inherited_pods => Some(of_pod) == version,
-            _ => pod.label(TRACK_LABEL) == Some(side.label()),
+            // A pod that does not name its version belongs to neither side.
+            if has_inherited_pods && pod.label(TRACK_LABEL) == Some(AgentSide::Candidate.label()) {
+                return version.is_some() && pod.annotation(VERSION_ANNOTATION) == version;
+            }
+            pod.label(TRACK_LABEL) == Some(side.label())
         });
         Ok(pods)
     }

@@ -1,6 +1,9 @@
 //! A promotion or a rollback that does not get its pods, and other waits that do not end.
 
 use super::*;
+use crate::measure::FinishedConversations;
+use crate::measure::MeasurementAccess as _;
+use crate::reconcile::agent::access::AgentAccess;
 
 fn with_deadline(replicas: u32, steps: &str) -> AgentTest {
     let mut test = installed();
@@ -203,4 +206,18 @@ fn a_release_after_a_promotion_by_hand_is_not_called_a_revert() {
         assert!(!test.message().contains("reverted") && ready(test) > 0, "{}", test.message());
     });
     assert_eq!(test.versions(), ["2 bot:3.0.0 brief", "none"], "{}", test.message());
+}
+
+#[test]
+fn the_tests_of_a_candidate_reach_no_inherited_pod() {
+    for steps in [STEPS.to_owned(), format!("{STEPS}, trafficRouting: {{mode: mesh}}")] {
+        let mut test = without_stable_pods(&steps);
+        test.release("brief", "rude", 0);
+        test.seconds_until(|test| test.message().starts_with("step 2"));
+        let agent = AgentKey::new("prod", "agent");
+        let access =
+            AgentAccess { cluster: &*test.cluster, agent: &agent, finished: &FinishedConversations::default() };
+        let tested = access.pods(AgentSide::Candidate).now_or_never().unwrap().unwrap();
+        assert!(tested.len() == 1 && !served_by_canary(&test).is_empty(), "{steps}: {}", tested.len());
+    }
 }
