@@ -25,6 +25,36 @@ fn without_stable_pods(steps: &str) -> AgentTest {
     test
 }
 
+/// A promotion that stands still with pods in both Deployments, a fix that has made room, and one
+/// that has inherited the pods of an aborted version.
+pub(super) fn with_each_record() -> [AgentTest; 3] {
+    let has = |test: &AgentTest, field: &str| {
+        test.live(Kind::AGENT_ROLLOUT, "agent").unwrap().at(&format!("/status/pods/{field}")).is_some()
+    };
+    let mut promoting = with_deadline(4, STEPS);
+    promoting.add_pod_fault("bot:2.0.0", json!({"quota": 4}));
+    promoting.release("1.0.0", "2.0.0", 0);
+    promoting.seconds_until(|test| has(test, "standstill/stablePods"));
+
+    let mut in_quota = without_stable_pods(STEPS);
+    in_quota.set_quota(3);
+    in_quota.release("2.0.0", "3.0.0", 0);
+    in_quota.seconds_until(|test| has(test, "inherited/atMost"));
+
+    let mut aborted = with_deadline(2, STEPS);
+    aborted.release("1.0.0", "2.0.0", 90);
+    aborted.add_pod_fault("bot:1.0.0", json!({"startsIn": 1_000_000}));
+    aborted.cluster.fail_pods(&key(Kind::DEPLOYMENT, "agent-stable"), PodCount::All);
+    aborted.run_for(5);
+    aborted.request_abort();
+    aborted.run_for(70);
+    aborted.write(VALUES, &FIRST.replace("1.0.0", "3.0.0"));
+    aborted.fetch();
+    aborted.deploy();
+    aborted.seconds_until(|test| has(test, "inherited/isRejected"));
+    [promoting, in_quota, aborted]
+}
+
 fn ready(test: &AgentTest) -> i64 {
     test.serving().iter().sum()
 }
