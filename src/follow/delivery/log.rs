@@ -14,7 +14,7 @@ pub(super) fn updated(seen: &FollowInput<'_>, record: &DeployRecord) -> Vec<Trac
     // A pipeline can name a commit before Serin has fetched it.
     for change in log.iter_mut().filter(|change| change.is_undeployed()) {
         if let Some(named) = seen.before.delivery.other_commits.iter().find(|other| other.commit == change.commit) {
-            change.state = named.state.clone();
+            change.state = state_of_named(named, seen);
         }
     }
     // The record of a refused Deployment still has the previous version.
@@ -40,6 +40,10 @@ pub(super) fn other_commits(seen: &FollowInput<'_>, record: &DeployRecord) -> Ve
     if seen.joined.is_err() || seen.before.version.is_none() || seen.pushed.is_none() {
         return others;
     }
+    for other in &mut others {
+        let is_fetched = other.state == ChangeState::Pushed && seen.delivery.is_named_fetched;
+        other.state = if is_fetched { ChangeState::Deployed } else { state_of_named(other, seen) };
+    }
     let early = named_early(seen, record);
     end_previous_version(&mut others, seen, record);
     mark_redeployed(&mut others, record);
@@ -54,12 +58,21 @@ pub(super) fn other_commits(seen: &FollowInput<'_>, record: &DeployRecord) -> Ve
         None => record.revision().filter(|_| seen.is_new() || seen.before.revision().is_none()),
     };
     if let Some(commit) = reported.filter(|commit| others.iter().all(|other| other.commit != **commit)) {
-        others.insert(0, TrackedChange { commit: commit.clone(), state: ChangeState::Deployed });
+        // Without a new version, only the commit itself says whether anything has to be tested.
+        let is_unknown = seen.delivery.named.is_some() && !seen.delivery.is_named_fetched && !seen.is_new();
+        let state = if is_unknown { ChangeState::Pushed } else { ChangeState::Deployed };
+        others.insert(0, TrackedChange { commit: commit.clone(), state });
     }
     let log = record.change_log();
     others.retain(|other| log.iter().all(|change| change.commit != other.commit));
     others.truncate(MAX_OTHER_COMMITS);
     others
+}
+
+/// A commit that Serin has not fetched counts as deployed once the Deployment moves on.
+fn state_of_named(change: &TrackedChange, seen: &FollowInput<'_>) -> ChangeState {
+    let has_moved_on = seen.is_new() || seen.delivery.named.as_ref() != Some(&change.commit);
+    if change.state == ChangeState::Pushed && has_moved_on { ChangeState::Deployed } else { change.state.clone() }
 }
 
 /// The commit with which a pipeline has annotated the Deployment before it changed the template.

@@ -34,6 +34,8 @@ pub(crate) struct DeliveryInput {
     pub(crate) stamp: ReleaseStamp,
     /// The commit in the annotation `serin.dev/revision`.
     pub(crate) named: Option<CommitSha>,
+    /// Whether Serin has fetched it. Until then, nothing says what it changes.
+    pub(crate) is_named_fetched: bool,
 }
 
 /// Completes a `record` whose other fields are decided.

@@ -26,7 +26,10 @@ impl DeliveryReader<'_> {
     pub(super) async fn read(&self, seen: &mut FollowInput<'_>) -> Result<(), RepositoryError> {
         seen.delivery.log = self.log(seen).await?;
         let annotation = self.deployment.and_then(|deployment| deployment.annotation(REVISION_ANNOTATION));
-        seen.delivery.named = annotation.and_then(|text| ToolRevision::new(text).commit());
+        if let Some(revision) = annotation.map(ToolRevision::new).filter(|revision| revision.commit().is_some()) {
+            seen.delivery.named = revision.commit();
+            seen.delivery.is_named_fetched = self.paths.commit_of(&revision).await?.is_some();
+        }
         // A hook that waits for the verdict shows that the tool has applied the version.
         if let Some(partial) = self.deployment.and_then(|deployment| partial::of(seen, deployment))
             && !self.has_waiting_hook(seen).await

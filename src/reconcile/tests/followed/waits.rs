@@ -264,6 +264,7 @@ fn a_commit_that_is_named_before_serin_fetches_it_does_not_share_the_next_failur
     app.test.write("app/notes.yaml", "a: comment\n");
     let innocent = app.tip();
     app.report(&innocent, 5);
+    assert_eq!(app.test.live_agent().unwrap().at("/status/details/release/otherCommits"), None);
     app.test.repository.set_reachable(true);
     app.test.write(SHARED, "-rude");
     let bad = app.tip();

@@ -66,7 +66,9 @@ pub(super) fn of_other_files(agent: &AgentContext<'_>, state: &RolloutState) -> 
         progress: of_release(agent, state, record, change),
         commit: change.commit.clone(),
     };
-    record.delivery.other_commits.iter().map(details).collect()
+    // A commit that Serin has not fetched has no verdict yet.
+    let known = record.delivery.other_commits.iter().filter(|other| other.state != ChangeState::Pushed);
+    known.map(details).collect()
 }
 
 /// An error of the tool, or a failed check, overrules the release of a commit.
