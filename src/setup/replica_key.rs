@@ -180,8 +180,9 @@ impl TeamRepository<'_> {
         Some(best.map_or_else(unknown, |(_, place)| place))
     }
 
-    /// The values that the app adds to those of the chart, of which the last wins. Without a release
-    /// that names them, they are the only ones in `paths`, or those with the name of the environment.
+    /// The values that the app adds to those of the chart, of which the last wins. Without a
+    /// release that names them, they are the only ones in `paths`, or those with the name of the
+    /// environment.
     fn own_layers<'f>(
         &'f self,
         release: Option<&OwnRelease>,

@@ -14,7 +14,7 @@
 use jiff::{SignedDuration, Timestamp};
 
 use crate::api::duration::after;
-use crate::api::workload::{Isolation, UpdateLimits};
+use crate::api::workload::UpdateLimits;
 use crate::ids::Weight;
 use crate::object::ObjectKey;
 use crate::object::quantity::fits_in_place_of;
@@ -22,7 +22,7 @@ use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::pod::PodState;
 use crate::rollout::rules::pods::room;
 use crate::rollout::rules::replicas::DeploymentTargets;
-use crate::rollout::rules::rollback;
+use crate::rollout::rules::{isolation, rollback};
 use crate::rollout::state::active::{ActiveRollout, Phase};
 use crate::rollout::state::pods::{InheritedPods, PodRecord};
 use crate::rollout::state::recorded::RolloutState;
@@ -37,7 +37,7 @@ pub(super) fn from(agent: &AgentContext<'_>, rollout: &ActiveRollout, state: &Ro
         return state.pods.inherited;
     }
     let available = agent.stable_deployment.as_ref().map_or(0, |stable| stable.available);
-    let can_isolate = agent.isolation == Isolation::ReadinessGate;
+    let can_isolate = isolation::rules(agent).hides_single_pods();
     let is_needed = agent.candidate_available() > 0 && (can_isolate || available < rollback::half(agent));
     let is_rejected = state.rejection(&rollout.candidate.digest).is_some();
     is_needed.then_some(InheritedPods { is_rejected, at_most: None })
@@ -92,7 +92,8 @@ fn kept(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &PodRecord) -
         if inherited.is_rejected {
             kept = kept.min(rollback::room_for_candidate(agent, record));
         } else if let Some(room) = record.room {
-            // The failed candidate's pod stays as long as its Deployment, and stable needs one more.
+            // The failed candidate's pod stays as long as its Deployment does.
+            // Stable needs one more.
             let serving = room.saturating_sub(2).max(rollback::half(agent));
             kept = kept.min(serving.saturating_sub(available));
         }

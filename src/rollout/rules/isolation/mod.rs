@@ -25,6 +25,9 @@ pub(super) trait IsolationRules {
     /// Whether the Service selects only stable at any weight.
     fn always_narrows_service(&self, routing: &Routing) -> bool;
 
+    /// Whether it can hide a new pod while other pods of the same Deployment serve.
+    fn hides_single_pods(&self) -> bool;
+
     /// The pods of each version after the isolation, if the agent has `total` pods.
     fn replicas(&self, routing: &Routing, total: u32, weight: Option<Weight>) -> Replicas;
 

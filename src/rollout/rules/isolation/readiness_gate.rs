@@ -20,6 +20,10 @@ impl IsolationRules for ByReadinessGate {
         false
     }
 
+    fn hides_single_pods(&self) -> bool {
+        true
+    }
+
     /// A replaced candidate pod serves only after Serin opens its gate. So stable keeps a pod.
     fn replicas(&self, routing: &Routing, total: u32, weight: Option<Weight>) -> Replicas {
         let by_weight = routing.replicas(total, weight);

@@ -41,6 +41,10 @@ impl IsolationRules for BySelector {
                 .any(|step| has_conversations(agent, &step).unwrap_or(if_missing))
     }
 
+    fn hides_single_pods(&self) -> bool {
+        false
+    }
+
     fn always_narrows_service(&self, routing: &Routing) -> bool {
         routing.bypasses_service()
     }
