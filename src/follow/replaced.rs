@@ -2,6 +2,7 @@
 
 use super::assess::HistoryFinding;
 use crate::ids::Digest;
+use crate::rollout::state::active::ActiveRollout;
 use crate::rollout::state::followed::DeployRecord;
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::replaced::{MAX_REPLACED, ReplacedRelease};
@@ -17,11 +18,12 @@ pub(super) fn releases_before(live: &Digest, state: &RolloutState, namespace: &s
     if let Some(index) = releases.iter().position(|release| release.digest == *live) {
         releases.truncate(index);
     } else if !record.is_reverted() || state.has_futile_revert() {
+        let rollout = state.active.as_ref().filter(|rollout| rollout.candidate.digest == previous.digest);
         releases.push(ReplacedRelease {
             digest: previous.digest.clone(),
             origin: [&previous.commit, &previous.revision, &previous.appeared_at].into_iter().find_map(Clone::clone),
             commits: if record.is_reverted() { Vec::new() } else { previous.commits.clone() },
-            passed_steps: previous.passed_steps,
+            passed_steps: previous.passed_steps.max(rollout.map_or(0, ActiveRollout::passed_steps)),
         });
         releases.drain(..releases.len().saturating_sub(MAX_REPLACED));
     }

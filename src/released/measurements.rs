@@ -165,7 +165,7 @@ impl AnalysisProgress {
     fn to_successor(&self) -> active::AnalysisProgress {
         convert!(self into active::AnalysisProgress {
             template, failed_runs, started_at, earlier, failures, stopped_generation;
-            metrics: self.metrics.iter().map(MetricRecord::to_successor).collect()
+            metrics: self.metrics.iter().map(MetricRecord::to_successor).collect(), has_passed: false
         })
     }
 }

@@ -93,6 +93,16 @@ impl ActiveRollout {
         }
     }
 
+    /// [`Self::steps_done`], with a step whose measurements have passed.
+    pub(crate) fn passed_steps(&self) -> usize {
+        match &self.phase {
+            Phase::Stepping(StepProgress { steps_done, analysis: Some(analysis), .. }) if analysis.has_passed => {
+                steps_done + 1
+            }
+            _ => self.steps_done().unwrap_or(0),
+        }
+    }
+
     /// All measurements, with those of the current step.
     pub(crate) fn all_metrics(&self) -> Vec<MetricSummary> {
         let mut all = self.metrics.clone();
@@ -236,6 +246,9 @@ pub(crate) struct AnalysisProgress {
     /// Set if no run follows until the spec changes: `metadata.generation` of the AgentRuntime.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) stopped_generation: Option<i64>,
+    /// Whether all measurements have passed. The step can still wait, for example for git.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_passed: bool,
 }
 
 /// Why an `analysis` cannot measure.
@@ -257,6 +270,7 @@ impl AnalysisProgress {
             earlier: Vec::new(),
             failures: Vec::new(),
             stopped_generation: None,
+            has_passed: false,
         }
     }
 

@@ -82,7 +82,9 @@ impl RolloutState {
             return;
         }
         deployed.passed_steps = deployed.passed_steps.max(rollout.steps_done().unwrap_or(0));
-        if deployed.passed_steps > 0 && kept.iter().all(|kept| kept.digest != candidate.digest) {
+        if deployed.passed_steps.max(rollout.passed_steps()) > 0
+            && kept.iter().all(|kept| kept.digest != candidate.digest)
+        {
             kept.push(candidate);
             kept.drain(..kept.len().saturating_sub(MAX_KEPT_VERSIONS));
         }

@@ -65,6 +65,7 @@ pub(in crate::rollout::rules) fn run(
     } else {
         pass.evaluate(measuring, &metrics, progress)
     };
+    pass.analysis.has_passed = matches!(outcome, StepOutcome::Done);
     progress.analysis = Some(pass.analysis);
     outcome
 }
