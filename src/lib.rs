@@ -40,8 +40,9 @@
 //!    puts that decision into the outbox of the source.
 //! 7. `Task::Publish` takes it from there, through `commit.rs` to `followed.rs` in
 //!    `reconcile/decisions`. That repeats the search of step 2 on the current tip
-//!    (`blame/identify.rs`), and pushes the revert of the whole commit. If one of its edits is in
-//!    doubt (`blame/attribute.rs`), a person gets a pull request or a `git revert` command instead.
+//!    (`blame/identify.rs`), and pushes the revert of the whole commit. If anything else can be the
+//!    cause (`blame/explain.rs`), or one of its edits is in doubt (`blame/attribute.rs`), a person
+//!    gets a pull request or a `git revert` command instead.
 //! 8. With that commit, `assess` finds the version `Reverted`: no decision is due, and the agent is
 //!    `Progressing`. The tool deploys the revert, `assess` finds the Deployment `Stable`, and the
 //!    agent is `Healthy` (`rollout/status/conditions.rs`, `report/health.rs`). The rejection stays.

@@ -66,6 +66,8 @@ pub(crate) const RETRY_ANNOTATION: &str = "serin.dev/retry";
 pub(crate) const ACCEPT_ANNOTATION: &str = "serin.dev/accept";
 /// Annotation on a followed Deployment: the commit that its tool has applied.
 pub(crate) const REVISION_ANNOTATION: &str = "serin.dev/revision";
+/// With `"true"`, a workload is no sibling of any agent.
+pub(crate) const SKIP_CHECK_ANNOTATION: &str = "serin.dev/skip-release-check";
 /// The readiness gate of the candidate pods of a followed Deployment.
 pub(crate) const TRAFFIC_GATE: &str = "serin.dev/traffic";
 

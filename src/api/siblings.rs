@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use crate::api::deploy_tool::DeployTool;
-use crate::api::names::{AGENT_LABEL, CLUSTER_CA};
+use crate::api::names::{AGENT_LABEL, CLUSTER_CA, SKIP_CHECK_ANNOTATION};
 use crate::api::references::read_by_pods;
 use crate::api::workload::{ReleaseStamp, as_agent, take_image};
-use crate::object::{ImageRef, Kind, Object, short_hash};
+use crate::object::{ImageRef, Kind, Object, items, short_hash};
 
 /// Two workloads in one namespace are siblings if they share one of these.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -20,13 +20,7 @@ pub(crate) enum SharedPart {
 
 impl SharedPart {
     pub(crate) fn all_of(workload: &Object) -> BTreeSet<Self> {
-        let release = match DeployTool::of(workload) {
-            Some(DeployTool::Flux(key)) => Some(key.to_string()),
-            Some(DeployTool::ArgoCd(application)) => Some(application),
-            Some(DeployTool::Helm) => workload.annotation("meta.helm.sh/release-name").map(str::to_owned),
-            None => workload.label(AGENT_LABEL).map(str::to_owned),
-        };
-        let mut parts = BTreeSet::from_iter(release.map(Self::Release));
+        let mut parts = BTreeSet::from_iter(release_name(workload).map(Self::Release));
         let image = take_image(&mut workload.spec()["template"].clone()).unwrap_or_default();
         parts.extend(image.as_str().map(|image| Self::Image(ImageRef::parse(image).repository.to_owned())));
         for reference in read_by_pods(&as_agent(workload), workload.namespace()) {
@@ -36,6 +30,33 @@ impl SharedPart {
         }
         parts
     }
+}
+
+fn release_name(workload: &Object) -> Option<String> {
+    match DeployTool::of(workload) {
+        Some(DeployTool::Flux(key)) => Some(key.to_string()),
+        Some(DeployTool::ArgoCd(application)) => Some(application),
+        Some(DeployTool::Helm) => workload.annotation("meta.helm.sh/release-name").map(str::to_owned),
+        None => workload.label(AGENT_LABEL).map(str::to_owned),
+    }
+}
+
+pub(crate) fn has_opted_out(workload: &Object) -> bool {
+    workload.annotation(SKIP_CHECK_ANNOTATION) == Some("true")
+}
+
+/// Whether one Helm release, Application or Kustomization has applied both workloads. A copy by
+/// hand keeps the labels and annotations of its original, but has another field manager.
+pub(crate) fn are_applied_together(one: &Object, other: &Object) -> bool {
+    let own = managers(one);
+    let others = managers(other);
+    let has_same_manager = own.is_empty() || others.is_empty() || !own.is_disjoint(&others);
+    has_same_manager && release_name(one).is_some_and(|name| Some(name) == release_name(other))
+}
+
+fn managers(workload: &Object) -> BTreeSet<&str> {
+    let entries = workload.at("/metadata/managedFields").into_iter().flat_map(items);
+    entries.filter(|entry| entry["subresource"].is_null()).filter_map(|entry| entry["manager"].as_str()).collect()
 }
 
 /// Such as `Deployment/worker`, which `kubectl` accepts.

@@ -7,7 +7,7 @@
 //! | [`EditRules::shows_in_pods`], [`EditRules::is_of_own_object`], [`is_description`] | is reverted |
 //! | none | is in doubt |
 //!
-//! Lock files and the tests of a chart go with the other edits.
+//! Lock files, and the files that nothing reads, go with the other edits.
 //! For the only edit of a commit, [`EditRules::can_stand_alone`] is enough.
 //!
 //! With one edit in doubt, nothing stays, and a person decides about the whole revert. The same
@@ -62,8 +62,6 @@ pub(crate) struct FailedApp {
     pub(crate) held: Option<BTreeSet<TreePath>>,
     /// What the guilty commits change in manifests outside of `revertPaths`.
     pub(crate) elsewhere: Vec<PathCommit>,
-    /// Their files in the directories `ci` and `tests` of a chart.
-    pub(crate) chart_tests: BTreeSet<TreePath>,
     /// Why the failure does not justify a revert, whatever the edits are.
     pub(crate) doubt: Option<String>,
     /// Whether its tests have included the other workloads, so that their edits must not stay.
@@ -88,9 +86,22 @@ impl FailedApp {
             doubt: None,
             is_only_proposed: false,
             elsewhere: Vec::new(),
-            chart_tests: BTreeSet::new(),
             has_other_secrets: failed.has_other_secrets(stable),
         }
+    }
+
+    pub(crate) fn change(&self) -> &LiveChange {
+        &self.change
+    }
+
+    /// Kustomize can add a prefix and a suffix to a name, and replace the namespace.
+    pub(super) fn may_own(&self, document: &DocumentName) -> bool {
+        let is_it = |own: &ObjectKey| own.kind.kind == document.kind && own.name.contains(&document.name);
+        !document.name.is_empty() && self.objects.iter().any(is_it)
+    }
+
+    pub(super) fn is_release(&self, document: &DocumentName) -> bool {
+        RELEASE_KINDS.contains(&document.kind.as_str()) && self.objects.iter().any(|own| document.is(own))
     }
 }
 
@@ -107,7 +118,7 @@ impl GuiltyCommits {
     /// `outside` has the files that they change outside of `revertPaths`, if these are known.
     pub(crate) fn plan_revert(&self, app: &FailedApp, outside: Option<&BTreeSet<TreePath>>) -> PlannedRevert {
         let outside = match outside {
-            Some(files) => Vec::from_iter(files.iter().filter(|file| is_manifest(file)).map(TreePath::as_str)),
+            Some(files) => Vec::from_iter(files.iter().filter(|file| is_applied(file)).map(TreePath::as_str)),
             None => vec!["unknown files (the repository is too large to compare)"],
         };
         let of_edits = match self.attribute(app) {
@@ -138,7 +149,7 @@ impl GuiltyCommits {
         let edits = without_companions(edits_in(&self.files), |edit| {
             let file = &edit.place.file;
             let has_no_effect =
-                app.chart_tests.contains(file) || is_never_deployed(file) || restates_pods(edit, &app.change);
+                self.unread.contains(file) || is_never_deployed(file) || restates_pods(edit, &app.change);
             has_no_effect && !is_shown(edit)
         });
         let shown = edits.iter().filter(|edit| is_shown(edit)).map(|edit| &edit.place).collect();
@@ -229,7 +240,7 @@ impl EditRules<'_> {
             .any(|edited| edited.kind == "ConfigMap" && spec.contains(&format!("\"name\":\"{}\"", edited.name)));
         let mut own_edits = self.edits.iter().filter(|edit| edit.place.is_in_document_of(place));
         let shares_value = own_edits.any(|edit| self.shows_in_pods(edit) || self.app.change.is_touched_by(edit));
-        is_complete && !self.may_be_own(&place.document) && !shares_value && !uses_reverted_object
+        is_complete && !self.app.may_own(&place.document) && !shares_value && !uses_reverted_object
     }
 
     /// Its revert could restore a revoked key, lose data, or give the Deployment pods again.
@@ -237,7 +248,7 @@ impl EditRules<'_> {
         let text = self.files[&edit.place.file].after.as_deref();
         let EditPlace { document, keys, .. } = &edit.place;
         let is_own_template = document.kind == "StatefulSet"
-            && self.may_be_own(document)
+            && self.app.may_own(document)
             && keys.get(1).is_some_and(|key| key == "template");
         holds_state(document) && !is_own_template || text.is_some_and(is_encrypted) || edit.is_scale_to_zero()
     }
@@ -251,7 +262,7 @@ impl EditRules<'_> {
     fn is_of_own_object(&self, edit: &CommitEdit) -> bool {
         let EditPlace { document, keys, .. } = &edit.place;
         // A release also has the values of other workloads.
-        if RELEASE_KINDS.contains(&document.kind.as_str()) || !self.may_be_own(document) {
+        if RELEASE_KINDS.contains(&document.kind.as_str()) || !self.app.may_own(document) {
             return false;
         }
         let would_show = keys.iter().take(2).any(|key| key == "template" || key == "data");
@@ -259,15 +270,13 @@ impl EditRules<'_> {
         self.has_shown_edit(&edit.place) || has_exact_name && !would_show
     }
 
-    /// Kustomize can add a prefix and a suffix to a name, and replace the namespace.
-    fn may_be_own(&self, document: &DocumentName) -> bool {
-        let is_it = |own: &ObjectKey| own.kind.kind == document.kind && own.name.contains(&document.name);
-        !document.name.is_empty() && self.app.objects.iter().any(is_it)
-    }
-
     fn has_shown_edit(&self, place: &EditPlace) -> bool {
         self.shown.iter().any(|shown| shown.is_in_document_of(place))
     }
+}
+
+fn is_applied(file: &TreePath) -> bool {
+    is_manifest(file) && !is_never_deployed(file)
 }
 
 fn holds_state(document: &DocumentName) -> bool {
@@ -284,7 +293,7 @@ fn describe(edits: &[&CommitEdit]) -> Vec<String> {
 }
 
 /// It changes only comments, a file that is not deployed, or the metadata of a chart.
-fn is_description(edit: &CommitEdit) -> bool {
+pub(super) fn is_description(edit: &CommitEdit) -> bool {
     let place = &edit.place;
     let is_comment = edit
         .old
@@ -335,7 +344,7 @@ impl PlannedRevert {
 
     /// After the revert, the health check passes, and the tool deploys the remaining edits.
     fn releases_dependents(&self, app: &FailedApp, outside: &[&str]) -> Option<String> {
-        let held = app.held.as_ref()?.iter().filter(|file| is_manifest(file)).map(TreePath::as_str);
+        let held = app.held.as_ref()?.iter().filter(|file| is_applied(file)).map(TreePath::as_str);
         let outside = BTreeSet::from_iter(held.chain(outside.iter().copied()));
         let left = some_of(self.kept.iter().map(String::as_str).chain(outside));
         (!left.is_empty())

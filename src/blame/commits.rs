@@ -9,8 +9,8 @@ use crate::git::{Repository, RepositoryError, Snapshot};
 use crate::ids::{BlobId, CommitSha, TreePath};
 
 /// A commit with more or larger changed files is not read. This bounds the memory of a search.
-const MAX_FILES: usize = 100;
-const MAX_FILE_BYTES: u64 = 1 << 20;
+pub(super) const MAX_FILES: usize = 100;
+pub(super) const MAX_FILE_BYTES: u64 = 1 << 20;
 const MAX_COMMIT_BYTES: usize = 4 << 20;
 
 pub(crate) struct ChangedPaths<'a> {

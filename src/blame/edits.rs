@@ -11,6 +11,7 @@ use super::overrides::is_override_file;
 use crate::decision::edit::read_documents;
 use crate::ids::{CommitSha, TreePath};
 use crate::manifest::is_manifest;
+use crate::object::ObjectKey;
 use crate::object::fields::changed_leaves;
 
 /// Name prefixes of documentation files, which no tool renders into a pod.
@@ -48,6 +49,13 @@ pub(crate) struct DocumentName {
     repetition: usize,
 }
 
+impl DocumentName {
+    /// Ignores the namespace, which a tool can set.
+    pub(crate) fn is(&self, object: &ObjectKey) -> bool {
+        object.kind.kind == self.kind && object.name == self.name
+    }
+}
+
 /// Edits of the same value in different commits have the same place.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct EditPlace {
@@ -82,6 +90,23 @@ impl CommitEdit {
     /// Whether it is the `inner` edit, in a file that may have more keys around it.
     pub(super) fn contains(&self, inner: &Self) -> bool {
         self.old == inner.old && self.new == inner.new && self.place.keys.ends_with(&inner.place.keys)
+    }
+
+    /// Its last key in lower case. Empty for a file that is not YAML.
+    pub(super) fn key(&self) -> String {
+        self.place.keys.last().map(|key| key.to_lowercase()).unwrap_or_default()
+    }
+
+    /// Whether it selects an image or a chart. Earlier ones stay in their registry.
+    pub(super) fn selects_artifact(&self) -> bool {
+        // A parameter of Argo CD is an item with a name and a `value`.
+        let key = self.place.keys.iter().rfind(|key| *key != "value").map(|key| key.to_lowercase()).unwrap_or_default();
+        let ends = ["digest", "image", "images", "newname", "registry", "repository", "revision", "tag", "version"];
+        ends.iter().any(|end| key.ends_with(end))
+    }
+
+    pub(super) fn is_encrypted(&self) -> bool {
+        is_encrypted(self.new.to_string().as_bytes())
     }
 
     /// Whether it turns replicas or autoscaling off, as a team does to let Serin run the pods.

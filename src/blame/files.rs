@@ -1,12 +1,19 @@
 //! What the path of a file says about its role.
 
 use super::edits::file_name;
+use super::overrides::is_override_file;
 use crate::ids::TreePath;
 use crate::text::names_prompt;
 
 /// Directories whose files usually reach no cluster.
-const DEVELOPMENT_DIRECTORIES: [&str; 9] =
-    [".devcontainer", ".github", "doc", "docs", "example", "examples", "scripts", "test", "tests"];
+const DEVELOPMENT_DIRECTORIES: [&str; 8] =
+    [".devcontainer", "doc", "docs", "example", "examples", "scripts", "test", "tests"];
+
+/// Files that a tool can render or apply, even if no chart or kustomization names them.
+const SOURCE_ENDINGS: [&str; 7] = [".cue", ".gotmpl", ".jsonnet", ".libsonnet", ".tpl", ".yaml", ".yml"];
+
+/// The same within `revertPaths`. Elsewhere, most of them belong to source code or infrastructure.
+const OWN_SOURCE_ENDINGS: [&str; 6] = [".hcl", ".json", ".sql", ".tf", ".tfvars", ".tgz"];
 
 /// Whether its name shows that no tool deploys it.
 pub(super) fn is_never_deployed(file: &TreePath) -> bool {
@@ -14,7 +21,25 @@ pub(super) fn is_never_deployed(file: &TreePath) -> bool {
     let is_page = [".adoc", ".md", ".mdx", ".rst"].iter().any(|end| name.ends_with(end));
     is_page && !names_prompt(file.as_str())
         || [".example", ".gitignore", ".sample", "-lock.yaml"].iter().any(|end| name.ends_with(end))
-        || ["compose.", "docker-compose"].iter().any(|start| name.starts_with(start))
+        || ["compose.", "devspace.", "docker-compose", "skaffold."].iter().any(|start| name.starts_with(start))
+        || file.as_str().starts_with(".github/")
+}
+
+pub(super) fn is_source(file: &TreePath) -> bool {
+    let name = file_name(file);
+    is_override_file(file) || !name.starts_with('.') && SOURCE_ENDINGS.iter().any(|end| name.ends_with(end))
+}
+
+/// [`is_source`] for a file in a directory that is known to be deployed.
+pub(super) fn is_own_source(file: &TreePath) -> bool {
+    let path = file.as_str();
+    is_source(file) || names_prompt(path) || OWN_SOURCE_ENDINGS.iter().any(|end| path.ends_with(end))
+}
+
+/// Whether a pipeline may pass it to its tool, as with `--set-file` or `--from-env-file`.
+pub(super) fn may_be_passed(file: &TreePath) -> bool {
+    let name = file_name(file);
+    !name.starts_with('.') && [".env", ".json", ".md", ".txt"].iter().any(|end| name.ends_with(end))
 }
 
 /// Whether a file outside of `revertPaths` can be part of a release.
@@ -29,7 +54,7 @@ pub(crate) fn may_define_names(file: &TreePath) -> bool {
 }
 
 /// If this directory is a chart, the `file` is one of its tests. It ends in a slash, or is empty.
-pub(crate) fn tested_chart(file: &TreePath) -> Option<&str> {
+pub(super) fn tested_chart(file: &TreePath) -> Option<&str> {
     let path = format!("/{file}");
     let start = ["/templates/tests/", "/tests/", "/ci/"].iter().find_map(|tests| path.rfind(tests))?;
     Some(&file.as_str()[..start])

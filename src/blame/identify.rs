@@ -3,44 +3,39 @@
 //! | Rule | Evidence |
 //! |---|---|
 //! | [`PathHistory::by_values`] | a commit has set a value that the failed pods have |
-//! | [`PathHistory::by_other_repository`] | the tool has also deployed something else, so no commit is blamed |
 //! | [`PathHistory::by_revision`] | the tool has deployed only one change since stable |
 //!
-//! Only commits after stable count. Successive edits of the same values count as one change.
+//! Only commits after stable count, and no commit counts together with its revert. `explain` then
+//! decides whether anything else can have made the version.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use super::edits::{CommitEdit, EditPlace, FileChange, PathCommit, edits_in};
-use super::files::may_be_deployed;
+use super::inputs::AppInputs;
 use super::undo::undo;
 use super::words::LiveChange;
 use crate::ids::{CommitSha, TreePath};
-use crate::text::some_of;
-
-const UNCERTAIN: &str = "the commit behind this version is uncertain; revert the right one of these suspects: ";
 
 /// Indexes into [`PathHistory::commits`].
 type Ages = BTreeSet<usize>;
 
-/// The guilty commits, or a message for a person.
-type Finding = Result<Ages, Suspects>;
-
-/// No commit can be blamed with certainty.
-#[derive(Debug)]
-pub(crate) struct Suspects {
-    pub(crate) commits: Vec<CommitSha>,
-    pub(crate) message: String,
-}
+/// The guilty commits, or else the suspects.
+type Finding = Result<Ages, Ages>;
 
 /// The recent commits that change `revertPaths`, newest first.
+#[derive(Default)]
 pub(crate) struct PathHistory {
     pub(crate) commits: Vec<PathCommit>,
     /// The commits after stable that may have made the version.
     pub(crate) possible: Range<usize>,
     /// The commits that the tool has applied since the Deployment had the stable version.
     pub(crate) deployed: Range<usize>,
+    /// The same, or all that it may have applied if it reports no commit.
+    pub(crate) released: Range<usize>,
+    /// The newest commit that existed when the version appeared.
+    pub(crate) appeared: usize,
     /// The revisions that it has applied since then, and that are no commits of the branch.
     pub(crate) foreign: Vec<String>,
 }
@@ -51,20 +46,28 @@ pub(crate) struct GuiltyCommits {
     pub(super) age: usize,
     /// Newest first.
     pub(crate) commits: Vec<CommitSha>,
+    /// The same without the reverted commits and their reverts.
+    pub(crate) lasting: Vec<CommitSha>,
     /// Each file without and with them.
     pub(super) files: BTreeMap<TreePath, FileChange>,
     /// Their edits that show in the pods, or else all of them.
     pub(super) evidence: Vec<CommitEdit>,
+    /// Their files that nothing reads.
+    pub(super) unread: BTreeSet<TreePath>,
     /// Whether only their place in the history links them to the version.
     pub(crate) is_inferred: bool,
-    /// Whether each overwrites the values of the one before, so that only the newest is left.
-    pub(crate) is_one_change: bool,
+    pub(crate) succession: Succession,
 }
 
-impl GuiltyCommits {
-    pub(crate) fn files(&self) -> impl Iterator<Item = &TreePath> {
-        self.files.keys()
-    }
+/// What several guilty commits have to do with each other.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Succession {
+    /// The failed version has a part of each.
+    Combined,
+    /// The newest has replaced the values of the others.
+    Overwritten,
+    /// The same for images or charts, so that git has nothing of the others to lose.
+    NewerArtifact,
 }
 
 /// Successive edits of one value, as a single edit.
@@ -75,25 +78,58 @@ struct EditRun {
 
 impl PathHistory {
     /// The commits behind a `change`, or the suspects.
-    pub(crate) fn blame(&self, change: &LiveChange) -> Result<GuiltyCommits, Suspects> {
-        let by_values = self.by_values(change);
+    pub(crate) fn blame(&self, change: &LiveChange, inputs: &AppInputs) -> Result<GuiltyCommits, Vec<CommitSha>> {
+        // A value that only an unread file has shows that something unknown renders the app.
+        let all = AppInputs::all();
+        let by_values = [inputs, &all].into_iter().find_map(|inputs| Some((self.by_values(change, inputs)?, inputs)));
         let is_inferred = by_values.is_none();
-        let ages = by_values.or_else(|| self.by_other_repository()).unwrap_or_else(|| self.by_revision())?;
-        let Some((files, &age)) = self.net_change(&ages).zip(ages.first()) else { return Err(self.uncertain(&ages)) };
-        let (shown, others): (Vec<_>, _) = edits_in(&files).into_iter().partition(|edit| change.overlap(edit) > 0);
+        let (finding, inputs) = by_values.unwrap_or_else(|| (self.by_revision(inputs), inputs));
+        let ages = finding.map_err(|suspects| self.commits_at(&suspects))?;
+        let guilty = self.guilty(&ages, change, inputs).ok_or_else(|| self.commits_at(&ages))?;
+        Ok(GuiltyCommits { is_inferred, ..guilty })
+    }
+
+    /// Some of the `guilty` commits. `None`: they cannot be reverted without the others.
+    pub(crate) fn part_of(
+        &self,
+        guilty: &GuiltyCommits,
+        part: &[CommitSha],
+        change: &LiveChange,
+    ) -> Option<GuiltyCommits> {
+        let ages = Ages::from_iter((0..self.commits.len()).filter(|age| part.contains(&self.commits[*age].commit)));
+        let part = self.guilty(&ages, change, &AppInputs::all())?;
+        let can_undo = |(file, own): (&TreePath, &FileChange)| {
+            guilty.files.get(file).is_some_and(|all| undo(file, &all.after, own).is_some())
+        };
+        part.files.iter().all(can_undo).then(|| GuiltyCommits { unread: guilty.unread.clone(), ..part })
+    }
+
+    fn guilty(&self, ages: &Ages, change: &LiveChange, inputs: &AppInputs) -> Option<GuiltyCommits> {
+        let files = self.net_change(ages)?;
+        let (unread, read): (Vec<_>, Vec<_>) = edits_in(&files).into_iter().partition(|edit| inputs.ignores(edit));
+        let (shown, others): (Vec<_>, _) = read.into_iter().partition(|edit| change.overlap(edit) > 0);
         let evidence = if shown.is_empty() { others } else { shown };
         if evidence.is_empty() {
-            return Err(self.uncertain(&ages));
+            return None;
         }
-        let commits = self.commits_at(&ages);
-        Ok(GuiltyCommits { age, commits, files, evidence, is_inferred, is_one_change: self.is_one_change(&ages) })
+        let lasting = self.suspects(ages.iter().copied(), inputs);
+        Some(GuiltyCommits {
+            age: *ages.first()?,
+            commits: self.commits_at(ages),
+            lasting: self.commits_at(&lasting),
+            succession: self.succession(&lasting, &evidence, inputs),
+            files,
+            evidence,
+            unread: unread.into_iter().map(|edit| edit.place.file).collect(),
+            is_inferred: false,
+        })
     }
 
     /// Values from several commits count only if the tool has named them all.
-    fn by_values(&self, change: &LiveChange) -> Option<Finding> {
+    fn by_values(&self, change: &LiveChange, inputs: &AppInputs) -> Option<Finding> {
         let mut by_place = BTreeMap::<EditPlace, Vec<(usize, CommitEdit)>>::new();
         for age in self.possible.clone() {
-            for edit in self.suspected_edits(age) {
+            for edit in self.suspected_edits(age, inputs) {
                 by_place.entry(edit.place.clone()).or_default().push((age, edit));
             }
         }
@@ -103,56 +139,38 @@ impl PathHistory {
         }
         let heads = Ages::from_iter(runs.iter().filter_map(|run| run.ages.first().copied()));
         if heads.len() > 1 && !heads.iter().all(|age| self.deployed.contains(age)) {
-            return Some(Err(self.uncertain(&heads)));
+            return Some(Err(heads));
         }
         Some(Ok(runs.into_iter().flat_map(|run| run.ages).collect()))
     }
 
-    fn by_other_repository(&self) -> Option<Finding> {
-        if self.foreign.is_empty() {
-            return None;
-        }
-        let commits = self.commits_at(&self.suspects(&self.deployed));
-        let others = if commits.is_empty() { String::new() } else { format!(", or in {}", names(&commits)) };
-        let message = format!(
-            "this version came with revision {}, which is from another repository, branch or artifact; \
-             undo the change in its source{others}",
-            some_of(&self.foreign)
-        );
-        Some(Err(Suspects { commits, message }))
-    }
-
-    fn by_revision(&self) -> Finding {
-        let deployed = self.suspects(&self.deployed);
+    fn by_revision(&self, inputs: &AppInputs) -> Finding {
+        let deployed = self.suspects(self.deployed.clone(), inputs);
         if deployed.is_empty() {
-            return Err(self.uncertain(&self.suspects(&self.possible)));
+            return Err(self.suspects(self.possible.clone(), inputs));
         }
-        if self.is_one_change(&deployed) { Ok(deployed) } else { Err(self.uncertain(&deployed)) }
+        if self.edit_same_values(&deployed, inputs) { Ok(deployed) } else { Err(deployed) }
     }
 
-    fn is_one_change(&self, ages: &Ages) -> bool {
-        let edits = Vec::from_iter(ages.iter().map(|age| self.suspected_edits(*age)));
+    fn edit_same_values(&self, ages: &Ages, inputs: &AppInputs) -> bool {
+        let edits = Vec::from_iter(ages.iter().map(|age| self.suspected_edits(*age, inputs)));
         let places =
             BTreeSet::from_iter(edits.iter().map(|edits| Vec::from_iter(edits.iter().map(|edit| &edit.place))));
         edits.len() == 1 || places.len() == 1 && edits.iter().flatten().all(CommitEdit::is_scalar)
     }
 
-    /// In a history of all files: why another deployed edit is as likely as the `guilty` ones.
-    pub(crate) fn rival_of(&self, guilty: &GuiltyCommits, change: &LiveChange) -> Option<Suspects> {
-        let is_rival = |edit: &CommitEdit| {
-            may_be_deployed(&edit.place.file)
-                && !guilty.files.contains_key(&edit.place.file)
-                && change.is_explained_by([edit])
+    fn succession(&self, ages: &Ages, evidence: &[CommitEdit], inputs: &AppInputs) -> Succession {
+        let Some(newest) = ages.first().filter(|_| self.edit_same_values(ages, inputs)) else {
+            return Succession::Combined;
         };
-        self.deployed.clone().map(|age| &self.commits[age]).find_map(|other| {
-            let file = other.edits().into_iter().find(is_rival)?.place.file;
-            let suspects = guilty.commits.iter().filter(|commit| **commit != other.commit).chain([&other.commit]);
-            let commits = Vec::from_iter(suspects.cloned());
-            let suspects = names(&commits);
-            let message =
-                format!("{file} has the new values, but is outside of `revertPaths`, so {UNCERTAIN}{suspects}");
-            Some(Suspects { commits, message })
-        })
+        let newest = self.suspected_edits(*newest, inputs);
+        if newest.iter().all(CommitEdit::selects_artifact) {
+            Succession::NewerArtifact
+        } else if evidence.iter().all(|run| newest.iter().any(|edit| edit.has_all_words_of(run))) {
+            Succession::Overwritten
+        } else {
+            Succession::Combined
+        }
     }
 
     /// What these commits change together. `None`: one is unread, or a commit in between conflicts.
@@ -170,33 +188,45 @@ impl PathHistory {
         Some(files)
     }
 
-    fn suspected_edits(&self, age: usize) -> Vec<CommitEdit> {
-        self.commits[age].edits().into_iter().filter(|edit| !edit.is_scale_to_zero()).collect()
+    fn suspected_edits(&self, age: usize, inputs: &AppInputs) -> Vec<CommitEdit> {
+        let mut edits = self.commits[age].edits();
+        edits.retain(|edit| !edit.is_scale_to_zero() && !inputs.ignores(edit));
+        edits
     }
 
-    fn suspects(&self, ages: &Range<usize>) -> Ages {
-        ages.clone()
-            .filter(|age| self.commits[*age].files.is_none() || !self.suspected_edits(*age).is_empty())
-            .collect()
+    /// The edits of these commits, without each revert and without what it had undone before the
+    /// version appeared.
+    pub(super) fn lasting_edits(
+        &self,
+        ages: impl DoubleEndedIterator<Item = usize>,
+        inputs: &AppInputs,
+    ) -> Vec<(usize, CommitEdit)> {
+        let mut by_place = BTreeMap::<EditPlace, Vec<(usize, CommitEdit)>>::new();
+        for age in ages.rev() {
+            for edit in self.suspected_edits(age, inputs) {
+                let earlier = by_place.entry(edit.place.clone()).or_default();
+                let restored = earlier.iter().position(|(_, other)| other.old == edit.new);
+                let inverted = || earlier.iter().rposition(|(_, other)| edit.is_inverse_of(other));
+                let undone = restored.map(|start| start..earlier.len()).or_else(|| inverted().map(|at| at..at + 1));
+                match undone {
+                    Some(undone) if age >= self.appeared => drop(earlier.drain(undone)),
+                    Some(_) => {}
+                    None => earlier.push((age, edit)),
+                }
+            }
+        }
+        by_place.into_values().flatten().collect()
+    }
+
+    /// A commit that is too large to read is always a suspect.
+    fn suspects(&self, ages: impl DoubleEndedIterator<Item = usize> + Clone, inputs: &AppInputs) -> Ages {
+        let unread = ages.clone().filter(|age| self.commits[*age].files.is_none());
+        self.lasting_edits(ages, inputs).into_iter().map(|(age, _)| age).chain(unread).collect()
     }
 
     fn commits_at(&self, ages: &Ages) -> Vec<CommitSha> {
         ages.iter().map(|age| self.commits[*age].commit.clone()).collect()
     }
-
-    fn uncertain(&self, suspects: &Ages) -> Suspects {
-        let commits = self.commits_at(suspects);
-        let message = if commits.is_empty() {
-            "no recent commit to `revertPaths` accounts for this version; undo the change where it was made".to_owned()
-        } else {
-            format!("{UNCERTAIN}{}, or a change outside of `revertPaths`", names(&commits))
-        };
-        Suspects { commits, message }
-    }
-}
-
-fn names(commits: &[CommitSha]) -> String {
-    some_of(commits.iter().map(CommitSha::short))
 }
 
 /// Among the `edits` of one value, the run that best leads from a stable value to a failed one.

@@ -1,7 +1,9 @@
 //! What later commits have done with a change: reverted it, replaced it, or brought it back.
 
+use std::collections::BTreeSet;
+
 use super::edits::{CommitEdit, PathCommit, edits_between};
-use super::identify::{GuiltyCommits, PathHistory};
+use super::identify::{GuiltyCommits, PathHistory, Succession};
 use super::words::LiveChange;
 use crate::ids::{AgentKey, CommitSha};
 
@@ -48,10 +50,12 @@ impl PathHistory {
             let part = GuiltyCommits {
                 age,
                 commits: Vec::new(),
+                lasting: Vec::new(),
                 files: commit.files.clone()?,
                 evidence: commit.edits().into_iter().filter(|edit| change.overlap(edit) > 0).collect(),
+                unread: BTreeSet::new(),
                 is_inferred: false,
-                is_one_change: true,
+                succession: Succession::Combined,
             };
             (self.is_undone(&part) && !self.is_undone_at(appeared, &part)).then(|| commit.commit.clone())
         })
@@ -62,6 +66,22 @@ impl PathHistory {
         let has_evidence = |edits: &Vec<CommitEdit>| guilty.evidence.iter().all(|edit| edits.contains(edit));
         let repeats = self.commits.iter().map(PathCommit::edits).filter(has_evidence).count();
         repeats > MAX_REPEATS || (1..guilty.age).any(|age| self.is_undone_at(age, guilty))
+    }
+
+    /// Whether a later commit has restored each value of this one.
+    pub(crate) fn is_reverted(&self, commit: &CommitSha) -> bool {
+        let Some(age) = self.commits.iter().position(|known| known.commit == *commit) else { return false };
+        self.commits[..age].iter().any(|later| later.undoes(&self.commits[age]))
+    }
+
+    /// Whether a `commit` sets the same values as an `earlier` one, and no others.
+    pub(crate) fn repeats(&self, commit: &CommitSha, earlier: &CommitSha) -> bool {
+        let values = |commit: &CommitSha| {
+            let edits = self.commits.iter().find(|known| known.commit == *commit).map(PathCommit::edits);
+            Vec::from_iter(edits.into_iter().flatten().map(|edit| (edit.place, edit.new)))
+        };
+        let own = values(commit);
+        !own.is_empty() && own == values(earlier)
     }
 
     /// The first commit that restores a value which the newest `possible` commit has changed.

@@ -5,11 +5,13 @@
 //!
 //! | File | Contents |
 //! |---|---|
-//! | `commits` | reads the files that a commit changes. The other files are pure |
+//! | `commits`, `input_search` | read the changes of a commit, and what the app is rendered from. The other files are pure |
 //! | `edits` | the changed values in a file |
 //! | `files` | the files that are generated, or not deployed |
+//! | `inputs` | whether the app reads a file |
 //! | `words` | whether an edit shows in the pods |
 //! | `identify` | the rules that find the guilty commits |
+//! | `explain` | the rule that leaves a revert to a person if anything else can be the cause |
 //! | `attribute` | the rules that attribute an edit to a workload, and decide whether a person must review it |
 //! | `names` | whether a revert restores a name that is gone |
 //! | `overrides` | the values that Argo CD sets besides those in git |
@@ -19,8 +21,11 @@
 mod attribute;
 mod commits;
 mod edits;
+mod explain;
 mod files;
 mod identify;
+mod input_search;
+mod inputs;
 mod later;
 mod names;
 mod overrides;
@@ -32,7 +37,10 @@ mod words;
 pub(crate) use attribute::{FailedApp, PlannedRevert};
 pub(crate) use commits::ChangedPaths;
 pub(crate) use edits::{CommitEdit, FileChange, FileText, PathCommit, is_documentation, is_encrypted};
-pub(crate) use files::{may_define_names, tested_chart};
-pub(crate) use identify::{GuiltyCommits, PathHistory, Suspects};
+pub(crate) use explain::{BlamedCause, OutsideChanges, RivalRules, Suspects};
+pub(crate) use files::may_define_names;
+pub(crate) use identify::{GuiltyCommits, PathHistory, Succession};
+pub(crate) use input_search::InputSearch;
+pub(crate) use inputs::{AppInputs, FileRole};
 pub(crate) use later::cites_rollback;
 pub(crate) use words::LiveChange;

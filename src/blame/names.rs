@@ -2,10 +2,30 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::edits::{CommitEdit, FileChange, FileText, PathCommit, edits_in};
-use super::words::{is_common, without_comments};
+use super::edits::{CommitEdit, FileChange, FileText, PathCommit, edits_between, edits_in, file_name};
+use super::words::{edits_of_entry, is_common, without_comments};
 use crate::ids::TreePath;
 use crate::object::fields::changed_leaves;
+use crate::text::names_prompt;
+
+/// What has one of these words in its path serves models or hosts to others.
+const SERVER_WORDS: [&str; 12] = [
+    "gateway",
+    "inference",
+    "ingress",
+    "kserve",
+    "litellm",
+    "llm",
+    "ollama",
+    "proxy",
+    "router",
+    "sglang",
+    "tgi",
+    "vllm",
+];
+
+/// A key with one of these words gives something its name.
+const DEFINING_WORDS: [&str; 3] = ["alias", "host", "name"];
 
 /// The doubt about undoing these `files`, if the same commits remove a restored name `elsewhere`.
 /// It does not quote the name, because values can be secret.
@@ -13,37 +33,93 @@ pub(super) fn restores_removed_name(
     files: &BTreeMap<TreePath, FileChange>,
     elsewhere: &[PathCommit],
 ) -> Option<String> {
-    let mut removed = BTreeMap::new();
+    let own_edits = Vec::from_iter(edits_in(files).into_iter().flat_map(within_files));
     for commit in elsewhere {
         let Some(files) = &commit.files else {
             return Some("the commit changes too many manifests outside of `revertPaths` to compare".to_owned());
         };
         for (file, change) in files {
-            let names = &names_in_file(&change.before) - &names_in_file(&change.after);
-            removed.extend(names.into_iter().map(|name| (name, file)));
+            let removed = &names_in_file(&change.before) - &names_in_file(&change.after);
+            let edits = edits_between(file, &change.before, &change.after);
+            let edits = Vec::from_iter(edits.into_iter().flat_map(within_files));
+            for own in &own_edits {
+                let is_gone = |name: &String| edits.iter().any(|edit| mentions(edit, name) && !is_use(edit, own));
+                if restored_names(own).intersection(&removed).any(is_gone) {
+                    let place = &own.place;
+                    return Some(format!(
+                        "the revert of {place} restores a name that the commit has removed from {file}"
+                    ));
+                }
+            }
         }
     }
-    edits_in(files).iter().find_map(|edit| {
-        let file = restored_names(edit).iter().find_map(|name| removed.get(name))?;
-        Some(format!("the revert of {} restores a name that the commit has removed from {file}", edit.place))
-    })
+    None
+}
+
+/// The edits within a value that is a YAML or JSON file, or else the `edit` itself.
+fn within_files(edit: CommitEdit) -> Vec<CommitEdit> {
+    let texts = edit.old.as_str().zip(edit.new.as_str()).filter(|_| !edit.is_scalar() && !is_prompt(&edit));
+    let mut inner = texts.map(|(old, new)| edits_of_entry(old, new)).unwrap_or_default();
+    for part in &mut inner {
+        let keys = std::mem::take(&mut part.place.keys);
+        part.place = edit.place.clone();
+        part.place.keys.extend(keys);
+    }
+    if inner.is_empty() { vec![edit] } else { inner }
+}
+
+/// Whether an `edit` only switches another user of a name, as the `own` edit does.
+fn is_use(edit: &CommitEdit, own: &CommitEdit) -> bool {
+    if !server_words(edit).is_subset(&server_words(own)) {
+        return false;
+    }
+    let has_same_file_name = file_name(&edit.place.file) == file_name(&own.place.file);
+    let is_same_setting = edit.place.keys == own.place.keys && (!edit.place.keys.is_empty() || has_same_file_name);
+    let key = edit.key();
+    let is_replacement = edit.is_scalar() && !edit.old.is_null() && !edit.new.is_null();
+    // A gateway defines a `model_name` in a list, which is no single value.
+    let defines = DEFINING_WORDS.iter().any(|word| key.contains(word)) && !key.starts_with("model");
+    is_same_setting || is_replacement && !defines
+}
+
+fn server_words(edit: &CommitEdit) -> BTreeSet<&'static str> {
+    let path = format!("{} {}", edit.place.file, edit.place.document.name).to_lowercase();
+    let words = Vec::from_iter(path.split(|letter: char| !letter.is_alphanumeric()));
+    SERVER_WORDS.into_iter().filter(|word| words.contains(word)).collect()
+}
+
+fn mentions(edit: &CommitEdit, name: &str) -> bool {
+    let is_in_keys = edit.new.is_null() && edit.place.keys.iter().any(|key| key.contains(name));
+    is_in_keys || edit.old.to_string().contains(name)
+}
+
+fn is_prompt(edit: &CommitEdit) -> bool {
+    names_prompt(edit.place.keys.last().map_or(edit.place.file.as_str(), String::as_str))
 }
 
 fn restored_names(edit: &CommitEdit) -> BTreeSet<String> {
-    // An old image stays in its registry, whichever files still name it.
-    let key = edit.place.keys.last().map(|key| key.to_lowercase()).unwrap_or_default();
-    if ["digest", "image", "tag", "version"].iter().any(|end| key.ends_with(end)) {
+    if edit.selects_artifact() || is_prompt(edit) && !edit.is_scalar() {
         return BTreeSet::new();
     }
     // Mount paths, and the names of variables and containers, refer to nothing outside of the pod.
+    let key = edit.key();
     let list = edit.place.keys.iter().nth_back(2).map(String::as_str);
     if key == "mountpath" || key == "name" && matches!(list, Some("containers" | "env")) {
         return BTreeSet::new();
     }
     let leaves = changed_leaves(&edit.old, &edit.new);
-    let old = BTreeSet::from_iter(leaves.values().flat_map(|[old, _]| names(old)));
+    let old_lines = leaves.values().flat_map(|[old, _]| old.lines()).filter(|line| !is_sentence(line));
+    let old = BTreeSet::from_iter(old_lines.flat_map(names));
     let new = BTreeSet::from_iter(leaves.values().flat_map(|[_, new]| names(new)));
     &old - &new
+}
+
+/// Whether a `line` has two words in a row, and is no command. Not all scripts have spaces.
+fn is_sentence(line: &str) -> bool {
+    let is_word = |word: &str| word.trim_end_matches(['.', ',', '!', '?']).chars().all(char::is_alphabetic);
+    let words = Vec::from_iter(line.split_whitespace());
+    let is_command = words.iter().any(|word| word.starts_with("--"));
+    !line.is_ascii() || !is_command && words.windows(2).any(|pair| is_word(pair[0]) && is_word(pair[1]))
 }
 
 fn names_in_file(text: &FileText) -> BTreeSet<String> {

@@ -7,9 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, LazyLock};
 
 use regex::Regex;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use super::edits::{CommitEdit, FileChange, edits_between, edits_of_value, is_template};
+use crate::api::names::REVISION_ANNOTATION;
 use crate::api::version::content::{checksum_at, without_hash};
 use crate::api::version::{Version, WORKLOAD_IMAGE, WORKLOAD_TEMPLATE};
 use crate::ids::TreePath;
@@ -106,8 +107,63 @@ struct LiveValue {
     letters: String,
     /// Whether it changes with the content of a ConfigMap, as a checksum does.
     is_derived: bool,
+    /// Whether it differs only because another value or the commit does.
+    is_consequence: bool,
+    /// Whether it is the image or in a ConfigMap, so that the subject of a revert names it.
+    is_in_subject: bool,
     /// If it is a YAML or JSON file in a ConfigMap, the edits within that file.
     edits: Vec<CommitEdit>,
+}
+
+impl LiveValue {
+    /// Whether these `edits` account for each word that it has gained or lost.
+    fn is_traced_to(&self, edits: &[&CommitEdit]) -> bool {
+        if self.has_only(edits) {
+            return true;
+        }
+        let mut known = WordChange::default();
+        let mut replaces_default = false;
+        for edit in edits {
+            let changed = WordChange::of_edit(edit, str::to_owned);
+            if self.words.all().all(|word| is_common(word)) && edit.is_scalar() && !self.has_name_of(edit) {
+                continue;
+            }
+            replaces_default |= edit.old.is_null() && changed.shared_with(&self.words) > 0;
+            // A chart can turn a key into the name of a variable.
+            let keys = BTreeSet::from_iter(edit.place.keys.iter().flat_map(|key| words(key)));
+            known = known.and(changed).and(WordChange { lost: keys.clone(), gained: keys });
+        }
+        self.words.gained.is_subset(&known.gained) && (replaces_default || self.words.lost.is_subset(&known.lost))
+    }
+
+    /// Whether it is a file, and each edit within it is one of these `edits`.
+    fn has_only(&self, edits: &[&CommitEdit]) -> bool {
+        !self.edits.is_empty() && self.edits.iter().all(|live| edits.iter().any(|edit| edit.contains(live)))
+    }
+
+    /// Whether it has the other words of an edited value, or else its key.
+    fn has_name_of(&self, edit: &CommitEdit) -> bool {
+        let mut names = words(edit.new.as_str().unwrap_or_default());
+        names.retain(|word| !is_common(word));
+        if names.is_empty() {
+            names.extend(edit.place.keys.iter().rfind(|key| !["enabled", "value"].contains(&key.as_str())).cloned());
+        }
+        names.iter().all(|name| self.letters.contains(&letters(name)))
+    }
+}
+
+/// The differences between two versions that the blamed edits do not account for.
+pub(super) struct UntracedChange<'a>(Vec<&'a LiveValue>);
+
+impl UntracedChange<'_> {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(super) fn is_touched_by(&self, edit: &CommitEdit) -> bool {
+        let changed = WordChange::of_edit(edit, str::to_owned);
+        self.0.iter().any(|value| value.words.shared_with(&changed) > 0)
+    }
 }
 
 /// What differs between two versions in the cluster. Its words can be secret.
@@ -138,7 +194,17 @@ impl LiveChange {
         let new = fields(failed);
         let has_other_content = old["data"] != new["data"];
         let mut change = Self { edits: edits_of_value(&old["template"], &new["template"]), ..Self::default() };
-        for (path, [old, new]) in changed_leaves(&old, &new) {
+        let leaves = changed_leaves(&old, &new);
+        // Each edited ConfigMap accounts for one checksum. Any other may be that of a Secret.
+        let names = BTreeSet::from_iter(
+            [&old, &new].into_iter().filter_map(|side| side["data"].as_object()).flat_map(Map::keys),
+        );
+        let edited = names.into_iter().filter(|name| old["data"][name] != new["data"][name]).count();
+        let checksums = leaves.keys().filter(|path| is_config_checksum(path)).count();
+        for (path, [old, new]) in leaves {
+            let is_consequence = is_stamp(&path, &old, &new)
+                || has_other_content && is_config_map_name(&path)
+                || checksums <= edited && is_config_checksum(&path);
             let with_keys =
                 |text: &str| BTreeSet::from_iter(words(&format!("{path} {} {text}", path.replace('.', " "))));
             let words = WordChange::between(&old, &new);
@@ -156,7 +222,9 @@ impl LiveChange {
                 words,
                 letters,
                 edits,
-                is_derived: has_other_content && follows_content(&path),
+                is_derived: has_other_content && (checksum_name(&path).is_some() || is_config_map_name(&path)),
+                is_consequence,
+                is_in_subject: !path.starts_with("template."),
             });
         }
         change
@@ -222,36 +290,68 @@ impl LiveChange {
         if !edit.is_scalar() || !changed.all().all(|word| is_common(word)) {
             return false;
         }
-        let mut names = words(edit.new.as_str().unwrap_or_default());
-        names.retain(|word| !is_common(word));
-        if names.is_empty() {
-            names.extend(edit.place.keys.iter().rfind(|key| !["enabled", "value"].contains(&key.as_str())).cloned());
-        }
-        let mut matching = self.values.iter().filter(|value| value.words.shared_with(changed) > 0);
-        !matching.any(|value| names.iter().all(|name| value.letters.contains(&letters(name))))
+        !self.values.iter().any(|value| value.words.shared_with(changed) > 0 && value.has_name_of(edit))
     }
 
-    /// Whether these `edits` have all new words of a changed value, or all edits within it.
+    /// Whether these `edits` have all new words of one changed value, or all edits within it.
     pub(super) fn is_explained_by<'a>(&self, edits: impl IntoIterator<Item = &'a CommitEdit>) -> bool {
         let edits = Vec::from_iter(edits);
         let words = edits.iter().map(|edit| WordChange::of_edit(edit, str::to_owned));
         let words = words.fold(WordChange::default(), WordChange::and);
-        let has_edits_of = |value: &LiveValue| {
-            !value.edits.is_empty() && value.edits.iter().all(|live| edits.iter().any(|edit| edit.contains(live)))
-        };
-        self.values.iter().any(|value| !value.is_derived && (words.covers(&value.words) || has_edits_of(value)))
+        self.values.iter().any(|value| !value.is_derived && (words.covers(&value.words) || value.has_only(&edits)))
+    }
+
+    pub(super) fn without(&self, edits: &[CommitEdit]) -> UntracedChange<'_> {
+        let shown = Vec::from_iter(edits.iter().filter(|edit| self.overlap(edit) > 0));
+        let untraced = self.values.iter().filter(|value| !value.is_consequence && !value.is_traced_to(&shown));
+        UntracedChange(untraced.collect())
+    }
+
+    /// Whether these `edits` show in the changed image, and in each changed entry of a ConfigMap.
+    pub(super) fn has_subject_from(&self, edits: &[CommitEdit]) -> bool {
+        let shown = Vec::from_iter(edits.iter().map(|edit| WordChange::of_edit(edit, str::to_owned)));
+        let edits = Vec::from_iter(edits);
+        let mut named = self.values.iter().filter(|value| value.is_in_subject);
+        named.all(|value| value.has_only(&edits) || shown.iter().any(|words| words.shared_with(&value.words) > 0))
+    }
+}
+
+impl CommitEdit {
+    /// Whether it takes back exactly the words of an `earlier` edit.
+    pub(super) fn is_inverse_of(&self, earlier: &Self) -> bool {
+        let own = WordChange::of_edit(self, str::to_owned);
+        let other = WordChange::of_edit(earlier, str::to_owned);
+        own.gained == other.lost && own.lost == other.gained
+    }
+
+    /// Whether it has added each word that a `run` of edits adds, so that none of the others shows.
+    pub(super) fn has_all_words_of(&self, run: &Self) -> bool {
+        WordChange::of_edit(self, str::to_owned).covers(&WordChange::of_edit(run, str::to_owned))
     }
 }
 
 /// Empty unless the entry has keys. A bare value would match any edit with the same value.
-fn edits_of_entry(old: &str, new: &str) -> Vec<CommitEdit> {
+pub(super) fn edits_of_entry(old: &str, new: &str) -> Vec<CommitEdit> {
     let file = |text: &str| Some(text.as_bytes().into());
     let mut edits = edits_between(&TreePath::new("entry.yaml"), &file(old), &file(new));
     edits.retain(|edit| !edit.place.keys.is_empty());
     edits
 }
 
-fn follows_content(path: &str) -> bool {
-    path.strip_prefix("template.").and_then(checksum_at).is_some()
-        || ["configMap.name", "configMapRef.name", "configMapKeyRef.name"].iter().any(|end| path.ends_with(end))
+fn checksum_name(path: &str) -> Option<&str> {
+    path.strip_prefix("template.").and_then(checksum_at)
+}
+
+fn is_config_checksum(path: &str) -> bool {
+    checksum_name(path).is_some_and(|name| !name.contains("secret"))
+}
+
+fn is_config_map_name(path: &str) -> bool {
+    ["configMap.name", "configMapRef.name", "configMapKeyRef.name"].iter().any(|end| path.ends_with(end))
+}
+
+/// Whether the value only names the deployed commit. Flux appends that to the version of a chart.
+fn is_stamp(path: &str, old: &str, new: &str) -> bool {
+    let has_same_chart = old.split('_').next() == new.split('_').next();
+    path.ends_with(REVISION_ANNOTATION) || path.ends_with("helm.sh/chart") && has_same_chart
 }

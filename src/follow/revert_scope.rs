@@ -1,11 +1,12 @@
 //! Decides how far the revert of a rejected version goes, and whether the tests justify it. Pure.
 //!
-//! `blame/attribute.rs` has the doubts that follow from the edits themselves.
+//! `blame/explain.rs` and `blame/attribute.rs` have the doubts that follow from the edits.
 
-use crate::blame::GuiltyCommits;
+use crate::blame::{BlamedCause, GuiltyCommits, PathHistory, Succession};
 use crate::decision::RollbackReason;
 use crate::ids::CommitSha;
 use crate::rollout::state::candidates::RejectedCandidate;
+use crate::rollout::state::delivery::ChangeState;
 use crate::rollout::state::followed::DeployRecord;
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::replaced::ReplacedRelease;
@@ -25,8 +26,8 @@ impl RevertScope<'_> {
         self.record.replaced.iter().rfind(|release| release.passed_steps > step.index)
     }
 
-    /// Why a person has to decide about the revert of the `guilty` commits.
-    pub(crate) fn doubt(&self, guilty: &GuiltyCommits) -> Option<String> {
+    /// Why the tests do not show that a revert would help.
+    pub(crate) fn doubt(&self, cause: &BlamedCause, history: &PathHistory) -> Option<String> {
         if self.state.pods.running.stable_check.as_ref().is_some_and(|check| check.is_broken()) {
             return Some(
                 "stable was failing requests, so a revert may lead to a version that does not work".to_owned(),
@@ -40,36 +41,73 @@ impl RevertScope<'_> {
                 return Some(format!("this version has passed step {} in an earlier rollout", step.index + 1));
             }
         }
-        let stays =
-            |release: &&ReplacedRelease| release.commits.first().is_none_or(|own| !guilty.commits.contains(own));
-        let result = self.record.replaced.iter().rfind(stays);
-        if let Some(rejected) = result.and_then(|release| self.state.rejection(&release.digest)) {
-            return Some(format!("the revert leads back to {}, which was rejected too", rejected.candidate.title));
-        }
-        // An abort does not say which change is bad, even if each has overwritten the one before.
-        let is_aborted = self.rejected.reason == RollbackReason::Aborted;
-        let unpromoted = self.record.unpromoted_commits();
-        let choice = if is_aborted && unpromoted.len() > 1 {
-            unpromoted
-        } else if !guilty.is_one_change || is_aborted && guilty.commits.len() > 1 {
-            Vec::from_iter(&guilty.commits)
-        } else {
-            return None;
+        let stays = |release: &&ReplacedRelease| {
+            release.commits.first().is_none_or(|own| !cause.guilty.commits.contains(own) && !history.is_reverted(own))
         };
-        let commits = some_of(choice.iter().map(|commit| commit.short()));
-        let failed = Vec::from_iter(choice.iter().filter(|commit| self.has_failed_earlier(commit)));
-        if failed.is_empty() || failed.len() == choice.len() {
-            return Some(format!("any of the commits {commits} may be the cause, so choose which of them to revert"));
-        }
-        let failed = some_of(failed.iter().map(|commit| commit.short()));
-        Some(format!(
-            "the release of {failed} has already failed by itself, so you may not need to revert all of {commits}"
-        ))
+        // Any later release that git still has would differ from the base in something else.
+        let result = if cause.is_traced { self.base().filter(stays) } else { self.record.replaced.iter().rfind(stays) };
+        let rejected = self.state.rejection(&result?.digest)?;
+        Some(format!("the revert leads back to {}, which was rejected too", rejected.candidate.title))
     }
 
-    /// Whether a `commit` has been part of another release that has failed a step.
-    fn has_failed_earlier(&self, commit: &CommitSha) -> bool {
-        let version = self.record.rolled_back_version(commit).filter(|version| Some(*version) != self.record.digest());
-        version.and_then(|version| self.state.rejection(version)).is_some_and(|rejected| rejected.failed_step.is_some())
+    /// `None`: no test could clear one of the `guilty` commits.
+    pub(crate) fn choice(&self, guilty: &GuiltyCommits, history: &PathHistory) -> Option<CommitChoice> {
+        // An abort does not say which change is bad, even if each has overwritten the one before.
+        let is_aborted = self.rejected.reason == RollbackReason::Aborted;
+        let unpromoted = Vec::from_iter(self.record.unpromoted_commits().into_iter().cloned());
+        let all = if is_aborted && unpromoted.len() > 1 { unpromoted } else { guilty.lasting.clone() };
+        let failed = Vec::from_iter(all.iter().filter(|commit| self.has_failed_earlier(commit, history)).cloned());
+        let earlier = all.get(1..).unwrap_or_default();
+        let is_certain = match guilty.succession {
+            Succession::NewerArtifact if !is_aborted => true,
+            Succession::Overwritten if !is_aborted => earlier.iter().all(|commit| failed.contains(commit)),
+            Succession::NewerArtifact | Succession::Overwritten | Succession::Combined => earlier.is_empty(),
+        };
+        let failed = if failed.len() == all.len() { Vec::new() } else { failed };
+        (!is_certain).then_some(CommitChoice { all, failed })
     }
+
+    /// Whether a `commit` was in another release that has failed a step, or repeats all of one.
+    fn has_failed_earlier(&self, commit: &CommitSha, history: &PathHistory) -> bool {
+        let log = self.record.change_log();
+        let mut failed_versions = log.iter().filter(|logged| match &logged.state {
+            ChangeState::RolledBack { version } if Some(version) != self.record.digest() => {
+                self.state.rejection(version).is_some_and(|rejected| rejected.failed_step.is_some())
+            }
+            _ => false,
+        });
+        failed_versions.any(|failed| {
+            let mut of_version = log.iter().filter(|logged| logged.state == failed.state);
+            failed.commit == *commit || of_version.all(|logged| history.repeats(commit, &logged.commit))
+        })
+    }
+}
+
+/// The commits among which a person chooses.
+pub(crate) struct CommitChoice {
+    all: Vec<CommitSha>,
+    /// Those that have failed without the others.
+    pub(crate) failed: Vec<CommitSha>,
+}
+
+impl CommitChoice {
+    /// The doubt about a revert of all commits.
+    pub(crate) fn about_all(&self) -> String {
+        let commits = names(&self.all);
+        if self.failed.is_empty() {
+            return format!("any of the commits {commits} may be the cause, so choose which of them to revert");
+        }
+        let failed = names(&self.failed);
+        format!("the release of {failed} has already failed by itself, so you may not need to revert all of {commits}")
+    }
+
+    /// The doubt about a revert of only the `failed` ones.
+    pub(crate) fn about_failed(&self) -> String {
+        let others = names(self.all.iter().filter(|commit| !self.failed.contains(commit)));
+        format!("the release of {} has already failed by itself, so the revert keeps {others}", names(&self.failed))
+    }
+}
+
+fn names<'a>(commits: impl IntoIterator<Item = &'a CommitSha>) -> String {
+    some_of(commits.into_iter().map(CommitSha::short))
 }

@@ -7,8 +7,8 @@ use serde_json::Value;
 
 use super::layout::{bases, below, is_in};
 use super::repository::TeamRepository;
-use super::revert_paths::{local_paths, release_name, release_of};
-use crate::api::deploy_tool::DeployTool;
+use super::revert_paths::{release_name, release_of};
+use crate::api::deploy_tool::{DeployTool, local_paths};
 use crate::ids::TreePath;
 use crate::object::{Object, items};
 use crate::render::CHART_FILE;

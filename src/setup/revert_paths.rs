@@ -11,7 +11,7 @@ use super::chart_trial::ChartTrial;
 use super::layout::{bases, below, directory_of, is_go_template, is_in, own_kustomizations};
 use super::prefer;
 use super::repository::{TeamRepository, has_live_image, image_of};
-use crate::api::deploy_tool::DeployTool;
+use crate::api::deploy_tool::{DeployTool, local_paths};
 use crate::api::names::AGENT_LABEL;
 use crate::api::version::content::without_hash;
 use crate::ids::TreePath;
@@ -244,25 +244,4 @@ fn config_map_files(file: &TreePath, document: &Value, key: &ObjectKey, live: Op
         files.extend(resolve(&directory, path).map(|path| path.to_string()));
     }
     Some(files)
-}
-
-/// The charts and values files in the `spec` of an Application or a HelmRelease.
-pub(super) fn local_paths(spec: &Value) -> Vec<String> {
-    fn texts(list: &Value) -> impl Iterator<Item = &str> {
-        items(list).filter_map(Value::as_str)
-    }
-    let (chart, mut paths) = (&spec["chart"]["spec"], Vec::new());
-    if chart["sourceRef"]["kind"] == "GitRepository" {
-        paths.extend(texts(&chart["valuesFiles"]).chain(chart["chart"].as_str()).map(str::to_owned));
-    }
-    for source in items(&spec["sources"]).chain([&spec["source"]]) {
-        let directory = source["path"].as_str();
-        // `$name/file` and `/file` start at the root of a repository.
-        let from_root = |file: &str| match file.starts_with(['$', '/']) {
-            true => Some(file.split_once('/')?.1.to_owned()),
-            false => Some(below(directory?, file)),
-        };
-        paths.extend(texts(&source["helm"]["valueFiles"]).filter_map(from_root).chain(directory.map(str::to_owned)));
-    }
-    paths
 }

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `status` | the revisions that Flux or Argo CD has attempted and applied |
 //! | `activity`, `argo_cd`, `flux` | what the tool is doing now, and why it cannot deploy |
+//! | `paths` | the files that it renders |
 //! | `position` | how far the tool has come in the repository |
 //! | `hooks` | the pods that wait for the verdict, and the settings with which they do harm |
 
@@ -11,6 +12,7 @@ mod activity;
 mod argo_cd;
 mod flux;
 mod hooks;
+mod paths;
 mod position;
 mod status;
 
@@ -21,6 +23,7 @@ use crate::object::{Kind, Object, ObjectKey};
 pub(crate) use activity::{ErrorScope, MissingPart, ProblemState, ToolActivity, ToolError, ToolPhase, VersionParts};
 pub(crate) use argo_cd::ParameterOverride;
 pub(crate) use hooks::{VerdictSetup, asks_for_verdict};
+pub(crate) use paths::local_paths;
 pub(crate) use status::{ToolRevision, ToolStatus};
 
 pub(crate) const TRACKING_ID: &str = "argocd.argoproj.io/tracking-id";

@@ -89,7 +89,7 @@ fn check(seed: u64) -> Option<bool> {
     let app = app("bot", &live(&stable), &live(&failed));
     let deployed = if random.is_in_percent(50) { 1..2 } else { 0..0 };
     let history = PathHistory { possible: 0..2, deployed, ..history(&[&first, &stable, &failed, &now].map(files), 0) };
-    let guilty = history.blame(&app.change).ok()?;
+    let guilty = history.blame(&app.change, &AppInputs::all()).ok()?;
     let revert = guilty.plan_revert(&app, Some(&BTreeSet::new()));
     let reverted = applied(&revert, &files(&now))?;
 

@@ -35,8 +35,18 @@ fn history(states: &[Files], deployed: usize) -> PathHistory {
         commits: commits.collect(),
         possible: 0..states.len() - 1,
         deployed: 0..deployed,
-        foreign: Vec::new(),
+        released: 0..deployed,
+        ..PathHistory::default()
     }
+}
+
+/// The result for a `history` of files that are all read, if nothing else has changed.
+fn blame(history: &PathHistory, app: &FailedApp) -> Result<GuiltyCommits, String> {
+    let inputs = AppInputs::all();
+    let finding = history.blame(&app.change, &inputs);
+    let rules = RivalRules::new(app, &inputs, finding.as_ref().ok());
+    let cause = rules.judge(finding, history, &OutsideChanges::default()).map_err(|suspects| suspects.message)?;
+    cause.rivals.doubt().map_or(Ok(cause.guilty), Err)
 }
 
 fn objects(manifests: &str) -> Vec<Object> {
@@ -79,7 +89,7 @@ fn applied(revert: &PlannedRevert, now: &Files) -> Option<Files> {
 fn pushed(file: &str, texts: &[&str], app: &FailedApp, deployed: usize) -> Result<String, String> {
     let states = Vec::from_iter(texts.iter().map(|text| Files::from([(file.to_owned(), (*text).to_owned())])));
     let history = history(&states, deployed);
-    let guilty = history.blame(&app.change).map_err(|suspects| suspects.message)?;
+    let guilty = blame(&history, app)?;
     if history.has_returned(&guilty) {
         return Err("returned".to_owned());
     }
@@ -263,7 +273,7 @@ fn a_repository_that_is_too_large_to_compare_is_a_doubt_if_the_tool_holds_the_re
     });
     let mut app = app("bot", &objects(&old), &objects(&new));
     let history = history(&[old, new].map(|text| Files::from([("bot.yaml".to_owned(), text)])), 1);
-    let guilty = history.blame(&app.change).unwrap();
+    let guilty = blame(&history, &app).unwrap();
     assert_eq!(guilty.plan_revert(&app, None).doubt, None);
     app.held = Some(BTreeSet::new());
     assert!(guilty.plan_revert(&app, None).doubt.unwrap().contains("too large to compare"));
@@ -276,7 +286,7 @@ fn doubt(files: &[(&str, &str, &str)], config: [&str; 2]) -> Option<String> {
     let before = files.iter().map(|(file, text, _)| ((*file).to_owned(), (*text).to_owned())).collect();
     let after = files.iter().map(|(file, _, text)| ((*file).to_owned(), (*text).to_owned())).collect();
     let app = app("bot", &old, &new);
-    history(&[before, after], 1).blame(&app.change).unwrap().plan_revert(&app, Some(&BTreeSet::new())).doubt
+    blame(&history(&[before, after], 1), &app).unwrap().plan_revert(&app, Some(&BTreeSet::new())).doubt
 }
 
 #[test]
@@ -308,9 +318,11 @@ fn a_document_with_the_new_value_is_no_rival() {
     let app = app("bot", &objects(MANIFESTS), &objects(&MANIFESTS.replace("MODEL: small", "MODEL: short")));
     let commit =
         |file: &str, texts: [&str; 2]| history(&texts.map(|text| [(file.to_owned(), text.to_owned())].into()), 1);
-    let guilty = commit("values.yaml", ["terse: false", "terse: true"]).blame(&app.change).unwrap();
+    let guilty = blame(&commit("values.yaml", ["terse: false", "terse: true"]), &app).unwrap();
+    let inputs = AppInputs::default();
+    let rules = RivalRules::new(&app, &inputs, Some(&guilty));
     for (file, is_rival) in [("manual/env.md", false), (".env.example", false), ("shared/env.tpl", true)] {
-        assert_eq!(commit(file, ["", "It can be short."]).rival_of(&guilty, &app.change).is_some(), is_rival, "{file}");
+        assert_eq!(rules.is_rival(&commit(file, ["", "It can be short."]).commits[0].edits()[0]), is_rival, "{file}");
     }
 }
 
@@ -325,7 +337,36 @@ fn a_template_that_adds_only_keys_of_the_changed_values_is_reverted() {
             ]
             .into()
         };
-        let guilty = history(&[files("small", ""), files("large", line)], 1).blame(&app.change).unwrap();
+        let guilty = blame(&history(&[files("small", ""), files("large", line)], 1), &app).unwrap();
         assert_eq!(guilty.plan_revert(&app, Some(&BTreeSet::new())).doubt.is_some(), is_doubted, "{line}");
+    }
+}
+
+#[test]
+fn a_name_blocks_a_revert_only_if_the_commit_has_removed_its_definition() {
+    let model = "model: NAME";
+    let prompt = "prompt: |\n  Be brief,\n  NAME\n";
+    for (own, file, other, is_gone) in [
+        (model, "staging/values.yaml", model, false),
+        (model, "web/values.yaml", "env: [{name: MODEL, value: NAME}]", false),
+        (model, "web/values.yaml", "ui: {model_name: NAME}", false),
+        (model, "shared/values.yaml", "servedModelName: NAME", true),
+        (model, "vllm/values.yaml", model, true),
+        (model, "shared/values.yaml", "model_list: [{model_name: NAME}]", true),
+        (model, "shared/values.yaml", "models: [NAME, other]", true),
+        ("url: http://NAME.shop:80", "a.yaml", "{kind: Service, metadata: {name: NAME}}", true),
+        ("config: |\n  model: NAME\n  a: 1\n", "a.yaml", "config: |\n  aliases: {NAME: x}\n  b: 2\n", true),
+        ("args: [serve --model NAME]", "a.yaml", "aliases: {NAME: x}", true),
+        ("image: {repository: NAME}", "a.yaml", "images: [NAME]", false),
+        ("greeting: Be NAME to all", "a.yaml", "styles: {NAME: x}", false),
+        (prompt, "a.yaml", "styles: {NAME: x}", false),
+    ] {
+        let commit = |file: &str, text: &str| {
+            let states = ["small", "large"].map(|name| [(file.to_owned(), text.replace("NAME", name))].into());
+            history(&states, 1).commits
+        };
+        let files = commit("app/values.yaml", own).remove(0).files.unwrap();
+        let doubt = super::names::restores_removed_name(&files, &commit(file, other));
+        assert_eq!(doubt.is_some(), is_gone, "{own} and {other} in {file}");
     }
 }

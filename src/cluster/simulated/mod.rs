@@ -281,6 +281,13 @@ impl SimulatedCluster {
         self.state.lock().update(manager, key, Part::Main, self.clock.now(), Writer::Other, change)
     }
 
+    /// [`Self::edit`] for the status.
+    #[cfg(test)]
+    pub(crate) fn edit_status(&self, manager: &str, key: &ObjectKey, change: impl FnOnce(&mut Object)) {
+        let edited = self.state.lock().update(manager, key, Part::Status, self.clock.now(), Writer::Other, change);
+        edited.expect("the object exists");
+    }
+
     /// Creates an object as `kubectl create` does.
     pub fn create(&self, manager: &str, object: &Object) -> Result<Arc<Object>, ClusterError> {
         let (now, key) = (self.clock.now(), object.key());

@@ -161,7 +161,7 @@ impl Controller {
             objects.release.clone_from(&pass.release);
         }
         self.observe_pods(pass.agent, &mut world).await;
-        self.observe_app(&mut world).await;
+        self.observe_app(&mut world, pass.managing.as_ref()).await;
         world.blockers.earlier_stage = self.earlier_stage(&world, pass.source().map(AsRef::as_ref)).await;
         if let Some((source, loaded)) = &pass.managing {
             world.overlay = source.overlay_view(loaded, &world).await;

@@ -18,6 +18,7 @@ use crate::reconcile::follow::live::{tool_objects, watched_keys};
 use crate::reconcile::memory::reference_index::{AgentReferences, Referent, workload_keys};
 use crate::reconcile::sources::Source;
 use crate::reconcile::{Controller, PassError, Task, all_of, get_if_served, list_if_readable};
+use crate::report::old;
 use crate::rollout::input::world::{
     AnalysisInputs, Blockers, ForPeople, References, RouterInputs, ServerLimits, World,
 };
@@ -95,6 +96,8 @@ impl Controller {
                 freezes: self.freezes(source),
                 vetoes: source.and_then(|it| it.host.as_ref()).map(|host| host.book.vetoes(agent)).unwrap_or_default(),
                 history_gap,
+                left_revert: source.and_then(|source| source.outbox.left_revert(agent)),
+                has_old_left_revert: old::leaves_revert_to_person(&world.agent),
                 ..world.blockers
             },
             server: ServerLimits {

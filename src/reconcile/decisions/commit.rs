@@ -59,7 +59,7 @@ impl EditedFiles<'_> {
         {
             let mut noted = decision.clone();
             let attempt = self.revert_followed(&manifest, &mut noted).await?;
-            source.outbox.set_failure_source(decision, attempt.found);
+            source.outbox.note_revert(decision, attempt.found.clone(), attempt.needs_person());
             return match attempt.result {
                 Ok(revert) if revert.edits.is_empty() => {
                     source.outbox.remove(decision);

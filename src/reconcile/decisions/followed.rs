@@ -8,13 +8,14 @@ use crate::api::Version;
 use crate::api::deploy_tool::{DeployTool, ToolStatus};
 use crate::api::version::maintains_stable;
 use crate::api::workload::{RolloutMode, followed_deployment, revert_paths, service_name};
-use crate::blame::{FailedApp, FileText, GuiltyCommits, PlannedRevert};
+use crate::blame::{BlamedCause, FailedApp, FileText, GuiltyCommits, PathHistory, PlannedRevert};
 use crate::decision::{Decision, RollbackReason};
 use crate::follow::revert_scope::RevertScope;
 use crate::git::RepositoryError;
 use crate::ids::{AgentKey, CommitSha, TreePath};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::PassError;
+use crate::reconcile::follow::cause::CauseSearch;
 use crate::reconcile::follow::history::RevertPaths;
 use crate::reconcile::follow::live::{applier_of, foreign};
 use crate::rollout::input::git::FailureSource;
@@ -24,6 +25,7 @@ use crate::rollout::status::revert::{DEPLOYMENT_HAS, has_rejected_version, overr
 use crate::text::some_of;
 
 const NEVER_PUSHED: &str = "Serin pushes no revert for a version that it has rejected in place";
+const LEFT_BEFORE_UPGRADE: &str = "another version of Serin has left this revert to a person";
 
 #[derive(Default)]
 pub(super) struct FollowedRevert {
@@ -39,6 +41,20 @@ pub(super) struct RevertAttempt {
     pub(super) found: FailureSource,
     /// The error says why there is no revert.
     pub(super) result: Result<FollowedRevert, String>,
+}
+
+impl RevertAttempt {
+    pub(super) fn needs_person(&self) -> bool {
+        self.result.as_ref().map_or(true, |revert| revert.doubt.is_some())
+    }
+}
+
+/// The revert that Serin pushes or proposes.
+struct ChosenRevert {
+    guilty: GuiltyCommits,
+    /// What it restores, for the subject. `None`: the image and the ConfigMaps of the good version.
+    restored: Option<String>,
+    doubt: Option<String>,
 }
 
 impl EditedFiles<'_> {
@@ -99,37 +115,42 @@ impl EditedFiles<'_> {
             let why = format!("{}; {}", has_rejected_version(manifest), override_advice(&overrides));
             return refused(FailureSource::OutsideGit, why);
         }
-        let guilty = match paths.blame(&history, record, &change).await? {
-            Ok(guilty) => guilty,
+        let mut app = FailedApp::new(&deployment, base, &failed, change);
+        self.add_objects(&mut app, &deployment, release.as_deref()).await?;
+        let search = CauseSearch { paths: &paths, record, history: &history, app: &app, release: release.as_deref() };
+        let cause = match search.run().await? {
+            Ok(cause) => cause,
             Err(_) if has_returned => {
                 let why = returned_without_commit(&rejected.candidate.title, &stable, &state, &agent.namespace);
                 return refused(FailureSource::OutsideGit, why);
             }
             Err(suspects) => return refused(FailureSource::Commits(suspects.commits), suspects.message),
         };
-        let found = FailureSource::Commits(guilty.commits.clone());
+        let found = FailureSource::Commits([&cause.guilty.commits[..], &cause.rivals.commits].concat());
         // A prepared revert cannot start a loop with an image automation.
-        if rejected.mode().pushes_reverts() && (has_returned || history.has_returned(&guilty)) {
+        if rejected.mode().pushes_reverts() && (has_returned || history.has_returned(&cause.guilty)) {
             let why = format!(
                 "this version has come back, and Serin does not revert it again; \
                  exclude it from any image automation and revert it, or run `serin retry {agent}`"
             );
             return refused(found, why);
         }
-        let mut app = FailedApp::new(&deployment, base, &failed, change);
-        self.add_surroundings(&mut app, &deployment, &guilty, &paths).await?;
+        let has_tests = maintains_stable(manifest) || rejected.reason == RollbackReason::Aborted;
+        let of_tests = if has_tests { scope.doubt(&cause, &history) } else { None };
+        let ChosenRevert { guilty, restored, doubt } = choose(cause, &scope, &history, &app);
+        app.doubt = of_tests.into_iter().chain(doubt).reduce(|first, second| format!("{first}; {second}"));
+        app.elsewhere = paths.edits_outside(&guilty.commits).await?;
         if let Some(release) = &release {
-            app.objects.insert(release.key());
             app.held = held_files(ToolStatus(release), &paths).await?;
-        }
-        if maintains_stable(manifest) || rejected.reason == RollbackReason::Aborted {
-            app.doubt = scope.doubt(&guilty);
         }
         app.is_only_proposed = !rejected.mode().pushes_reverts() || !RolloutMode::of(manifest).pushes_reverts();
         if app.is_only_proposed && state.has_new_image(base, &failed) {
             decision.step_log.push(format!("Warning: {MIGRATION_WARNING}."));
         }
-        let restored = base.restored_from(&failed, &agent.namespace);
+        if app.doubt.is_none() && !app.is_only_proposed && state.is_revert_left_by_other_version() {
+            app.doubt = Some(LEFT_BEFORE_UPGRADE.to_owned());
+        }
+        let restored = restored.unwrap_or_else(|| base.restored_from(&failed, &agent.namespace));
         if scope.base().is_some() {
             decision
                 .step_log
@@ -197,19 +218,16 @@ impl EditedFiles<'_> {
         Ok(Ok(FollowedRevert { edits, doubt: Some(doubt), ..FollowedRevert::default() }))
     }
 
-    /// Adds what the cluster and the rest of the repository say about the `app`.
-    async fn add_surroundings(
+    /// Adds the objects of the `app` that its pods do not name.
+    async fn add_objects(
         &self,
         app: &mut FailedApp,
         key: &ObjectKey,
-        guilty: &GuiltyCommits,
-        paths: &RevertPaths<'_>,
+        release: Option<&Object>,
     ) -> Result<(), PassError> {
-        app.elsewhere = paths.edits_outside(&guilty.commits).await?;
-        for file in guilty.files() {
-            if paths.is_chart_test(file).await? {
-                app.chart_tests.insert(file.clone());
-            }
+        if let Some(release) = release {
+            app.objects.insert(release.key());
+            app.objects.extend(ToolStatus(release).values_sources());
         }
         let cluster = &*self.controller.cluster;
         let agent = &AgentKey::new(&key.namespace, &key.name);
@@ -271,6 +289,18 @@ impl EditedFiles<'_> {
         }
         Ok(None)
     }
+}
+
+/// Leaves out the commits that may be good, if others have failed without them.
+fn choose(cause: BlamedCause, scope: &RevertScope<'_>, history: &PathHistory, app: &FailedApp) -> ChosenRevert {
+    let choice = scope.choice(&cause.guilty, history);
+    let part = choice.as_ref().and_then(|choice| history.part_of(&cause.guilty, &choice.failed, app.change()));
+    let of_choice = choice.map(|choice| if part.is_some() { choice.about_failed() } else { choice.about_all() });
+    let doubt = of_choice.into_iter().chain(cause.rivals.doubt()).reduce(|first, second| format!("{first}; {second}"));
+    let restores_version = part.is_none() && cause.restores_version(app);
+    let guilty = part.unwrap_or(cause.guilty);
+    let commits = some_of(guilty.commits.iter().map(CommitSha::short));
+    ChosenRevert { guilty, restored: (!restores_version).then(|| format!("its files without {commits}")), doubt }
 }
 
 /// See [`FailedApp::held`].

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::live::{foreign, of_others, reader_of, versioned_config_maps};
 use crate::api::names::{AGENT_LABEL, PORT_ANNOTATION, WORKLOAD_LABEL};
-use crate::api::siblings::{SharedPart, workload_name};
+use crate::api::siblings::{SharedPart, has_opted_out, workload_name};
 use crate::api::version::Edit;
 use crate::api::workload::{
     RolloutMode, STATEFUL_SET, TESTED_KINDS, Workload, checks_release, followed_deployment, pod_source,
@@ -14,9 +14,10 @@ use crate::chain::Chain;
 use crate::cluster::{ClusterError, ClusterReader};
 use crate::ids::AgentKey;
 use crate::object::{Kind, LabelSelector, Object, ObjectKey};
-use crate::reconcile::Controller;
 use crate::reconcile::memory::index_cache::ObjectIndex;
 use crate::reconcile::memory::reference_index::Referent;
+use crate::reconcile::sources::{LoadedCommit, Source};
+use crate::reconcile::{Controller, PassError};
 use crate::rollout::Deployment;
 use crate::rollout::input::app::{AppWorkload, AppWorkloads, owns_pod};
 use crate::rollout::input::world::World;
@@ -27,7 +28,9 @@ pub(crate) struct WorkloadIndex(BTreeMap<String, BTreeSet<SharedPart>>);
 
 impl ObjectIndex for WorkloadIndex {
     fn insert(&mut self, workload: Arc<Object>) {
-        if workload.label(WORKLOAD_LABEL).is_none() && !workload.is_terminating() {
+        if has_opted_out(&workload) {
+            self.0.remove(workload.name());
+        } else if workload.label(WORKLOAD_LABEL).is_none() && !workload.is_terminating() {
             self.0.insert(workload.name().to_owned(), SharedPart::all_of(&workload));
         }
     }
@@ -46,10 +49,15 @@ impl WorkloadIndex {
 
 impl Controller {
     /// Adds the workloads to the world of an agent that checks its releases.
-    pub(crate) async fn observe_app(&self, world: &mut World) {
+    pub(crate) async fn observe_app(&self, world: &mut World, managing: Option<&(Arc<Source>, Arc<LoadedCommit>)>) {
         let workload = world.other_tool.as_ref().and_then(|objects| objects.deployment.clone());
         let Some(workload) = workload.filter(|_| checks_release(&world.agent)) else { return };
-        match self.read_app(world, workload).await {
+        let read = async {
+            let app = self.read_app(world, Arc::clone(&workload)).await?;
+            let members = self.members_of_release(world, &workload, &app.siblings, managing).await?;
+            Ok::<_, PassError>(AppWorkloads { members, ..app })
+        };
+        match read.await {
             Ok(app) => world.app = Some(app),
             Err(error) => world.app_error = Some(Chain(&error).to_string()),
         }

@@ -3,10 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::api::deploy_tool::ToolRevision;
-use crate::blame::{
-    ChangedPaths, GuiltyCommits, LiveChange, PathCommit, PathHistory, Suspects, cites_rollback, is_documentation,
-    may_define_names, tested_chart,
-};
+use crate::blame::{ChangedPaths, PathCommit, PathHistory, cites_rollback, is_documentation, may_define_names};
 use crate::git::{LastChange, Repository, RepositoryError};
 use crate::ids::{AgentKey, CommitSha, TreePath};
 use crate::manifest::Desired;
@@ -108,7 +105,7 @@ impl<'a> RevertPaths<'a> {
     }
 
     /// Whether a `commit` is known, and on the branch.
-    async fn has(&self, commit: Option<&CommitSha>) -> Result<bool, RepositoryError> {
+    pub(super) async fn has(&self, commit: Option<&CommitSha>) -> Result<bool, RepositoryError> {
         let Some(commit) = commit else { return Ok(false) };
         self.repository.contains(self.tip, commit).await
     }
@@ -142,7 +139,25 @@ impl<'a> RevertPaths<'a> {
             }
         }
         let deployed = of_revision..of_last_good.unwrap_or(of_stable).min(of_stable);
-        Ok(PathHistory { commits, possible: of_version..of_stable, deployed, foreign })
+        let appeared_at = record.version.as_ref().and_then(|version| version.appeared_at.as_ref());
+        let reported = self.reported_commit(record).await?;
+        let appeared = self.age_of(reported.or(appeared_at), &commits).await?.unwrap_or(of_version);
+        let released = if reported.is_some() { deployed.clone() } else { 0..deployed.end };
+        Ok(PathHistory { commits, possible: of_version..of_stable, deployed, released, appeared, foreign })
+    }
+
+    /// The commit with which the tool has deployed the version. A pipeline that sets its annotation
+    /// after the release may still have named the previous one.
+    pub(super) async fn reported_commit<'r>(
+        &self,
+        record: &'r DeployRecord,
+    ) -> Result<Option<&'r CommitSha>, RepositoryError> {
+        let revision = record.revision();
+        let has_version = match record.commit() {
+            Some(commit) => self.is_in(revision, commit).await?,
+            None => true,
+        };
+        Ok(if has_version && self.has(revision).await? { revision } else { None })
     }
 
     /// The index of the newest of the `changes` that `commit` contains.
@@ -159,24 +174,9 @@ impl<'a> RevertPaths<'a> {
         Ok(None)
     }
 
-    /// The commits in the `history` behind a `change`, or a message that lists the suspects.
-    pub(crate) async fn blame(
-        &self,
-        history: &PathHistory,
-        record: &DeployRecord,
-        change: &LiveChange,
-    ) -> Result<Result<GuiltyCommits, Suspects>, RepositoryError> {
-        let (guilty, revision) = match (history.blame(change), record.revision()) {
-            (Ok(guilty), Some(revision)) if guilty.is_inferred => (guilty, revision),
-            (result, _) => return Ok(result),
-        };
-        // The tool may render files that `revertPaths` lacks, such as a shared chart.
-        let everything = RevertPaths { paths: vec![TreePath::new("")], tip: revision, ..*self };
-        let rival = match everything.history(record).await {
-            Err(RepositoryError::TooLarge { .. } | RepositoryError::NotFound { .. }) => None,
-            all => all?.rival_of(&guilty, change),
-        };
-        Ok(rival.map_or(Ok(guilty), Err))
+    /// The same repository with other `paths`, up to another `tip`.
+    pub(super) fn with<'b>(&'b self, paths: Vec<TreePath>, tip: &'b CommitSha) -> RevertPaths<'b> {
+        RevertPaths { paths, tip, ..*self }
     }
 
     /// The files that differ between two commits.
@@ -230,18 +230,13 @@ impl<'a> RevertPaths<'a> {
         Ok(changes)
     }
 
-    fn is_outside(&self, file: &TreePath) -> bool {
+    pub(super) fn is_outside(&self, file: &TreePath) -> bool {
         self.is_of_tool(file) && !is_documentation(file) && !self.paths.iter().any(|path| path.overlaps(file))
     }
 
     /// The commit before one that changes these paths.
     pub(super) async fn parent_of(&self, commit: &CommitSha) -> Result<Option<CommitSha>, RepositoryError> {
         Ok(self.last_change(commit, None).await?.and_then(|change| change.parent))
-    }
-
-    pub(crate) async fn is_chart_test(&self, file: &TreePath) -> Result<bool, RepositoryError> {
-        let Some(chart) = tested_chart(file) else { return Ok(false) };
-        Ok(self.repository.blob_at(self.tip, &TreePath::new(format!("{chart}{CHART_FILE}"))).await?.is_some())
     }
 
     /// See [`ChangedPaths::changed_link`].

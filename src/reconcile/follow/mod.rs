@@ -8,6 +8,8 @@
 //! | `live` | reads the Deployment, its ConfigMaps and the objects of the tool |
 //! | `app` | reads the app's other workloads, and the pods that the tool runs |
 //! | `history` | reads the commits to `revertPaths` |
+//! | `cause` | reads what else the app is rendered from, to find the commits behind a version |
+//! | `membership` | finds the siblings that are part of the release |
 //! | `tool` | resolves the revisions of Flux and Argo CD to those commits |
 //! | `synced` | finds the last commit that Flux or Argo CD has deployed, whatever it changes |
 //! | `chart_label` | finds the commit that plain Helm has deployed, by the label `helm.sh/chart` |
@@ -18,11 +20,13 @@
 //! | `orphan` | deletes the Deployments without an agent. This is the only write |
 
 pub(crate) mod app;
+pub(crate) mod cause;
 mod chart_label;
 mod delivery;
 pub(crate) mod history;
 mod independent;
 pub(crate) mod live;
+mod membership;
 pub(super) mod memory;
 pub(super) mod orphan;
 pub(crate) mod synced;
@@ -38,20 +42,22 @@ use super::{Controller, NextTasks, PassError, Task, all_of};
 use crate::api::duration::after;
 use crate::api::version::Version;
 use crate::api::workload::{ReleaseStamp, STATEFUL_SET, deployment_keys, followed_deployment, revert_paths};
-use crate::blame::{GuiltyCommits, LiveChange};
+use crate::blame::{AppInputs, FailedApp, GuiltyCommits, LiveChange};
 use crate::cluster::ClusterError;
 use crate::follow::assess::{DeployState, FollowInput, HistoryFinding, HistorySearch, JoinedAgent, SearchBase, assess};
 use crate::follow::delivery::DeliveryInput;
 use crate::follow::identity;
 use crate::follow::tool_report::ToolReport;
 use crate::git::RepositoryError;
+use crate::ids::CommitSha;
 use crate::manifest::workload::followed::running_version;
-use crate::object::Object;
+use crate::object::{Object, ObjectKey};
 use crate::reconcile::memory::reference_index::Referent;
 use crate::rollout::Deployment;
 use crate::rollout::input::deployed::DeployUpdate;
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::writes::adoption::is_earlier_stable;
+use cause::CauseSearch;
 use delivery::DeliveryReader;
 use history::RevertPaths;
 use memory::SETTLING_TIME;
@@ -147,7 +153,7 @@ impl Controller {
         {
             seen.is_retried = paths.has_retry(&agent, rejected_at).await?;
         }
-        let finding = match self.search_history(&mut seen, &paths, release.as_deref()).await {
+        let finding = match self.search_history(&mut seen, &key, &paths, release.as_deref()).await {
             // This must not hold the rollout. A revert reports it.
             Err(PassError::Repository(RepositoryError::TooLarge { .. })) => HistoryFinding::NotFound,
             finding => finding?,
@@ -258,6 +264,7 @@ impl Controller {
     async fn search_history(
         &self,
         seen: &mut FollowInput<'_>,
+        workload: &ObjectKey,
         paths: &RevertPaths<'_>,
         release: Option<&Object>,
     ) -> Result<HistoryFinding, PassError> {
@@ -268,7 +275,7 @@ impl Controller {
                 None => HistoryFinding::NotFound,
             },
             HistorySearch::Cause { bases, live } => {
-                let found = self.search_cause(&bases, live, paths, release).await?;
+                let found = self.search_cause(workload, &bases, live, paths, release).await?;
                 seen.delivery.overrides = found.overrides;
                 found.finding
             }
@@ -278,6 +285,7 @@ impl Controller {
     /// A revert can go back to any of the `bases`, so each of them is searched.
     async fn search_cause(
         &self,
+        workload: &ObjectKey,
         bases: &[SearchBase],
         live: &Version,
         paths: &RevertPaths<'_>,
@@ -288,10 +296,10 @@ impl Controller {
         let mut suspects = None;
         let mut undone = Vec::new();
         for SearchBase { version, record } in bases {
-            let change = self.live_change(version, live).await?;
+            let app = FailedApp::new(workload, version, live, self.live_change(version, live).await?);
             let history = paths.history(record).await?;
-            overrides = release.and_then(|release| history.overrides_behind(&change, release));
-            match paths.blame(&history, record, &change).await? {
+            overrides = release.and_then(|release| history.overrides_behind(app.change(), release));
+            match own_commits(&CauseSearch { paths, record, history: &history, app: &app, release }).await? {
                 // Only its own values can link a commit to such a version.
                 Ok(GuiltyCommits { is_inferred: true, .. }) | Err(_) if overrides.is_some() => {}
                 Ok(guilty) => {
@@ -302,11 +310,11 @@ impl Controller {
                     cause.get_or_insert(guilty.commits);
                 }
                 Err(found) => {
-                    suspects.get_or_insert(found.commits);
+                    suspects.get_or_insert(found);
                 }
             }
             let appeared_at = record.version.as_ref().and_then(|version| version.appeared_at.as_ref());
-            undone.extend(appeared_at.and_then(|appeared| history.undone_part(&change, appeared)));
+            undone.extend(appeared_at.and_then(|appeared| history.undone_part(app.change(), appeared)));
         }
         let finding = if undone.is_empty() {
             cause.map_or(HistoryFinding::Uncertain(suspects.unwrap_or_default()), HistoryFinding::Cause)
@@ -342,4 +350,20 @@ impl Controller {
         }
         Ok(())
     }
+}
+
+/// The commits to `revertPaths` that a version has come with, or else the suspects among them.
+async fn own_commits(search: &CauseSearch<'_>) -> Result<Result<GuiltyCommits, Vec<CommitSha>>, PassError> {
+    // Most releases show in the pods. What else has come with them matters only for a revert.
+    if let Ok(guilty) = search.history.blame(search.app.change(), &AppInputs::all())
+        && !guilty.is_inferred
+        && guilty.commits.len() == 1
+    {
+        return Ok(Ok(guilty));
+    }
+    let is_own = |commit: &CommitSha| search.history.commits.iter().any(|own| own.commit == *commit);
+    Ok(match search.run().await? {
+        Ok(cause) => Ok(cause.guilty),
+        Err(suspects) => Err(suspects.commits.into_iter().filter(is_own).collect()),
+    })
 }

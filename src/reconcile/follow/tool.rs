@@ -333,8 +333,7 @@ fn is_in_manifest(edit: &CommitEdit, ToolStatus(release): ToolStatus<'_>) -> boo
 }
 
 pub(super) fn is_in_object(edit: &CommitEdit, key: &ObjectKey) -> bool {
-    let document = &edit.place.document;
-    key.kind.kind == document.kind && key.name == document.name
+    edit.place.document.is(key)
 }
 
 /// Whether an edit of a chart or of its source has set the version that the release reports.

@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 
 use crate::decision::request::RequestKey;
 use crate::decision::{Decision, Outcome};
-use crate::ids::{AgentKey, CommitSha};
+use crate::ids::{AgentKey, CommitSha, RolloutId};
 use crate::rollout::DecisionProgress;
 use crate::rollout::input::git::FailureSource;
 
@@ -32,6 +32,8 @@ struct QueuedDecision {
     /// When the git server refused a push of this decision alone.
     refused_at: Option<Timestamp>,
     failure_source: FailureSource,
+    /// Whether the last attempt has left this revert to a person.
+    needs_person: bool,
     /// Why the last attempt at this revert was blocked. It shows until another one has a result.
     last_block: Option<String>,
 }
@@ -88,6 +90,7 @@ impl Outbox {
             state: QueueState::Pending(String::new()),
             refused_at: None,
             failure_source: earlier.as_ref().map(|earlier| earlier.failure_source.clone()).unwrap_or_default(),
+            needs_person: false,
             last_block: earlier.and_then(|earlier| earlier.last_block),
         };
         all.insert(decision.agent.clone(), queued);
@@ -133,12 +136,18 @@ impl Outbox {
         self.0.lock().get(agent).map(|queued| queued.failure_source.clone()).unwrap_or_default()
     }
 
+    /// The rollout whose revert is left to a person.
+    pub(crate) fn left_revert(&self, agent: &AgentKey) -> Option<RolloutId> {
+        self.0.lock().get(agent).filter(|queued| queued.needs_person)?.decision.rollout.clone()
+    }
+
     /// Notes what an attempt to revert has found, unless another decision has replaced this one.
-    pub(crate) fn set_failure_source(&self, decision: &Decision, found: FailureSource) {
+    pub(crate) fn note_revert(&self, decision: &Decision, found: FailureSource, needs_person: bool) {
         if let Some(queued) = self.0.lock().get_mut(&decision.agent)
             && queued.decision.rollout == decision.rollout
         {
             queued.failure_source = found;
+            queued.needs_person = needs_person;
         }
     }
 

@@ -3,6 +3,7 @@
 
 use crate::api::duration::{after, parse_duration};
 use crate::ids::CommitSha;
+use crate::object::Object;
 use crate::report::StepView;
 use crate::report::status::AgentStatus;
 use crate::rollout::PhaseName;
@@ -60,6 +61,14 @@ pub(in crate::report) fn revert_state(details: &StatusDetails, message: &str) ->
     } else {
         RevertState::Blocked { message, commits: Vec::new() }
     }
+}
+
+/// Whether a release up to 0.6.0 has written the status of an `agent`, and asks a person for a
+/// revert. An error of git is no such request.
+pub(crate) fn leaves_revert_to_person(agent: &Object) -> bool {
+    let requests = ["git revert ", "these suspects", "undo the change", "revert the commits", "revert the part"];
+    let message = agent.text("/status/rollout/message").unwrap_or_default();
+    agent.at("/status/details/release/verdict").is_none() && requests.iter().any(|words| message.contains(words))
 }
 
 pub(in crate::report) fn waits_for(status: &AgentStatus) -> Option<WaitsFor> {

@@ -11,5 +11,6 @@ pub(crate) mod commit;
 mod messages;
 mod release;
 
+pub(crate) use messages::leaves_revert_to_person;
 pub(super) use messages::{revert_state, waits_for};
 pub(super) use release::verdict_of_conditions;

@@ -1,5 +1,6 @@
 //! The workloads whose pods another tool runs, and how far their own updates have come.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use jiff::{SignedDuration, Timestamp};
@@ -28,6 +29,8 @@ pub(crate) struct AppWorkloads {
     /// The ConfigMaps of `own` that are part of its version.
     pub(crate) config_maps: Vec<Arc<Object>>,
     pub(crate) siblings: Vec<AppWorkload>,
+    /// The names of the siblings that the same release has applied, or that its commits change.
+    pub(crate) members: BTreeSet<String>,
     /// Whether Serin may not list StatefulSets.
     pub(crate) lacks_stateful_sets: bool,
 }

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use crate::api::neighbours::{NeighbourFindings, Neighbours};
 use crate::api::workload::service_name;
 use crate::apply::drift::overwritten;
-use crate::ids::{AgentKey, Digest};
+use crate::ids::{AgentKey, Digest, RolloutId};
 use crate::object::{Kind, Object, ObjectKey, Part};
 use crate::rollout::input::app::AppWorkloads;
 use crate::rollout::input::deployed::{ToolObjects, VersionOrigin};
@@ -98,6 +98,10 @@ pub(crate) struct Blockers {
     /// promotion and its revert.
     pub(crate) history_gap: Option<String>,
     pub(crate) git: GitReach,
+    /// The rollout whose revert Serin has just left to a person.
+    pub(crate) left_revert: Option<RolloutId>,
+    /// Whether the status is from 0.6.0 or earlier, and asks a person for a revert.
+    pub(crate) has_old_left_revert: bool,
 }
 
 /// What the rules for analyses read.

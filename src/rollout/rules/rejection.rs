@@ -37,6 +37,7 @@ use crate::rollout::state::candidates::{FailedStep, Promotion, RejectedCandidate
 use crate::rollout::state::cases::StableResult;
 use crate::rollout::state::failure::{Explanation, FailureEvidence};
 use crate::rollout::state::known_versions::RejectionUpdate;
+use crate::rollout::state::left_revert::LeftRevert;
 use crate::rollout::state::recorded::RolloutState;
 
 /// Starts the rollback of a rollout, and rejects the candidate if it failed or its promotion was
@@ -107,6 +108,29 @@ pub(super) fn forget_other_mode(agent: &AgentContext<'_>, state: &mut RolloutSta
     // No test overrules a person.
     if rejected.is_some_and(|rejected| rejected.mode() != agent.mode && rejected.reason != RollbackReason::Aborted) {
         state.forget_rejection(&candidate.digest);
+    }
+}
+
+/// Records that the revert of the deployed version waits for a person.
+pub(super) fn note_left_revert(agent: &AgentContext<'_>, next: &mut Transition) {
+    next.state.pods.running.left_revert = left_revert(agent, &next.state);
+    if next.state.is_revert_left_by_other_version() && !agent.state.is_revert_left_by_other_version() {
+        next.wake_by(agent.now);
+    }
+}
+
+/// The first version of Serin that has left the revert counts.
+fn left_revert(agent: &AgentContext<'_>, state: &RolloutState) -> Option<LeftRevert> {
+    let rollout = &state.deployed_rejection()?.rollout;
+    let blockers = &agent.world.blockers;
+    if let Some(recorded) = state.pods.running.left_revert.as_ref().filter(|left| left.rollout == *rollout) {
+        Some(recorded.clone())
+    } else if blockers.left_revert.as_ref() == Some(rollout) {
+        Some(LeftRevert::by_this_version(rollout.clone()))
+    } else {
+        // The status can still be about the version before.
+        let is_known = agent.state.deployed_rejection().is_some_and(|known| known.rollout == *rollout);
+        (blockers.has_old_left_revert && is_known).then(|| LeftRevert { rollout: rollout.clone(), by: None })
     }
 }
 

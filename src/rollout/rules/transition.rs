@@ -52,6 +52,7 @@ pub(crate) fn next(agent: &AgentContext<'_>) -> Transition {
     next.state.pods.running.original = restarts::original_identity(agent);
     next.state.pods.running.images = floating_tags::next(agent, &next.state);
     note_candidate(agent, &mut next.state);
+    rejection::note_left_revert(agent, &mut next);
     running::watch_stable(agent, &mut next);
     running::run_check(agent, &mut next);
     untold::update(agent, &mut next);

@@ -22,6 +22,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+use super::candidates::RejectedCandidate;
 use super::delivery::DeliveryRecord;
 use super::format::is_default;
 use super::recorded::RolloutState;
@@ -161,6 +162,11 @@ impl DeployRecord {
 impl RolloutState {
     pub(crate) fn record_deploy(&mut self, record: &DeployRecord) {
         self.followed = Some(Box::new(record.clone()));
+    }
+
+    /// The rejection of the version that the Deployment has.
+    pub(crate) fn deployed_rejection(&self) -> Option<&RejectedCandidate> {
+        self.rejection(self.followed.as_ref()?.digest()?)
     }
 
     /// The change that has made the version of the Deployment, if that is known.

@@ -21,6 +21,7 @@ pub(crate) mod followed;
 pub(crate) mod format;
 pub(crate) mod images;
 pub(crate) mod known_versions;
+pub(crate) mod left_revert;
 pub(crate) mod measurement_error;
 pub(crate) mod measurements;
 pub(crate) mod pairwise;

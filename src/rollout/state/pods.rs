@@ -10,6 +10,7 @@ use crate::rollout::state::check::{CheckCause, CheckRecord};
 use crate::rollout::state::failure::{HeldFailure, StandIn};
 use crate::rollout::state::format::is_default;
 use crate::rollout::state::images::ImageRecord;
+use crate::rollout::state::left_revert::LeftRevert;
 use crate::rollout::state::measurement_error::MeasurementError;
 use crate::rollout::state::release_check::ReleaseCheck;
 use crate::rollout::state::replaced::KeptVersion;
@@ -137,6 +138,9 @@ pub(crate) struct RunningVersion {
     pub(crate) stand_in: Option<StandIn>,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) versions: Vec<KeptVersion>,
+    /// It ends with the rejection, or when the Deployment gets another version.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) left_revert: Option<LeftRevert>,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) original: Option<OriginalIdentity>,
     #[serde(skip_serializing_if = "is_default")]

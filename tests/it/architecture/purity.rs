@@ -44,8 +44,10 @@ const PURE: &[&str] = &[
     "ui/page",
     "blame/attribute",
     "blame/edits",
+    "blame/explain",
     "blame/files",
     "blame/identify",
+    "blame/inputs",
     "blame/later",
     "blame/names",
     "blame/overrides",
@@ -87,7 +89,10 @@ const PURE: &[&str] = &[
 
 /// Plain data and pure functions of other modules that pure modules may use.
 const PLAIN_DATA: &[&str] = &[
+    "blame::BlamedCause",
     "blame::GuiltyCommits",
+    "blame::PathHistory",
+    "blame::Succession",
     "cluster::ClusterError",
     "packed::PackedObject",
     "git::CommitInfo",
@@ -99,7 +104,6 @@ const PLAIN_DATA: &[&str] = &[
     "detection::MESSAGE",
     "setup::files::PlannedFile",
     "setup::quality_gate::QualityGate",
-    "setup::revert_paths::local_paths",
     "setup::revert_paths::release_name",
     "setup::revert_paths::release_of",
     "setup::values::SerinValues",

@@ -166,3 +166,41 @@ pub(super) fn with_each_record() -> [AgentTest; 4] {
     outdated.release("1.0 # worker", "2.0 # worker", 5);
     [failing.test, rejected.test, without_pod.test, outdated.test]
 }
+
+/// Somebody starts a Deployment with the image of the release, and it crashes.
+fn with_crashing_copy(metadata: &Value) -> (AppTest, CommitSha) {
+    let mut app = AppTest::followed();
+    app.test.add_pod_fault("debug", json!({"failure": "crash", "failsAfter": 1}));
+    let commit = app.release("1.0", "2.0", 5);
+    let copy = deployment("bot:2.0").replace("name: agent", "name: debug").replace("app: bot", "app: debug");
+    let mut copy = Object::from_value(serde_saphyr::from_str(&copy).unwrap()).unwrap();
+    copy.merge(&json!({"metadata": {"namespace": "prod"}}));
+    copy.merge(&json!({"metadata": metadata}));
+    app.test.cluster.apply_as("kubectl", &copy).unwrap();
+    app.test.run_for(700);
+    (app, commit)
+}
+
+#[test]
+fn a_workload_that_only_shares_the_image_fails_no_rollout_and_can_opt_out_of_the_check() {
+    for metadata in [json!({}), json!({"annotations": {"meta.helm.sh/release-name": "staging"}})] {
+        let (app, commit) = with_crashing_copy(&metadata);
+        assert_eq!((app.tip(), app.test.pods_of("agent-stable").as_str()), (commit, "1 bot:2.0 brief"));
+        app.assert(Degraded, "False", "serin.dev/skip-release-check");
+    }
+    let (app, commit) = with_crashing_copy(&json!({"annotations": {"serin.dev/skip-release-check": "true"}}));
+    assert_eq!(app.tip(), commit);
+    app.assert(Healthy, "True", "");
+}
+
+#[test]
+fn a_worker_of_another_release_gets_the_commit_reverted_that_has_changed_it() {
+    let mut app = AppTest::followed();
+    let good = app.test.in_git(APP);
+    app.test.add_pod_fault("worker", json!({"failure": "crash", "failsAfter": 1}));
+    app.release("1.0", "2.0", 0);
+    let detach = |live: &mut Object| live.set(&["metadata", "annotations", "meta.helm.sh/release-name"], "jobs");
+    app.test.cluster.edit("helm", &key(Kind::DEPLOYMENT, "worker"), detach).unwrap();
+    app.test.run_for(360);
+    assert_eq!(app.test.in_git(APP), good, "{}", app.test.message());
+}

@@ -166,9 +166,12 @@ fn the_annotation_of_the_previous_release_does_not_get_its_commit_reverted() {
 }
 
 /// Deploys an innocent commit to `revertPaths`, after one that has made the prompt rude elsewhere.
-fn with_cause_outside(text: &str) -> AgentTest {
+/// Without a `text`, that is a `--set`.
+fn with_cause_outside(text: Option<&str>) -> AgentTest {
     let mut test = guarded("replicas: 2", STEPS);
-    test.write("shared/prompt.tpl", text);
+    if let Some(text) = text {
+        test.write("shared/prompt.tpl", text);
+    }
     let commit = test.set("host: shop", "host: store");
     test.cluster.edit("helm", &key(Kind::CONFIG_MAP, "prompt"), |it| it.set(&["data", "PROMPT"], "rude")).unwrap();
     test.patch(Kind::DEPLOYMENT, &json!({"metadata": {"annotations": {REVISION_ANNOTATION: commit}}}));
@@ -178,14 +181,17 @@ fn with_cause_outside(text: &str) -> AgentTest {
 
 #[test]
 fn nothing_is_reverted_if_a_file_outside_of_the_paths_has_the_failed_value() {
-    let test = with_cause_outside("PROMPT: {{ quote `rude` }}");
+    let test = with_cause_outside(Some("PROMPT: {{ quote `rude` }}"));
     assert_eq!(test.commits("roll back"), 0);
     test.assert_status(AgentHealth::Degraded, "shared/prompt.tpl has the new values");
+    let test = with_cause_outside(Some("style: 2"));
+    assert_eq!(test.commits("roll back"), 0);
+    test.assert_status(AgentHealth::Degraded, "shared/prompt.tpl has changed outside of `revertPaths`");
 }
 
 #[test]
 fn a_deployed_revert_that_has_no_effect_is_reported() {
-    let mut test = with_cause_outside("style: 2");
+    let mut test = with_cause_outside(None);
     let revert = test.repository.tip(&test.branch).unwrap();
     test.patch(Kind::DEPLOYMENT, &json!({"metadata": {"annotations": {REVISION_ANNOTATION: revert}}}));
     test.assert_status(AgentHealth::Degraded, "has applied the revert, but");

@@ -4,6 +4,7 @@
 use jiff::{SignedDuration, Timestamp};
 
 use crate::api::duration::{after, render_duration};
+use crate::api::names::SKIP_CHECK_ANNOTATION;
 use crate::api::siblings::{SharedPart, template_digest};
 use crate::api::workload::images_of;
 use crate::decision::RollbackReason;
@@ -33,7 +34,7 @@ pub(crate) enum Readiness {
     Blocked(String),
     /// Pods fail, and the agent's version may be innocent.
     Failed(String),
-    /// Pods fail that have the agent's new image or ConfigMap.
+    /// Pods of the release fail that have the agent's new image or ConfigMap.
     FailedByVersion(String),
 }
 
@@ -105,6 +106,9 @@ pub(super) fn of_siblings(agent: &AgentContext<'_>, check: &ReleaseCheck) -> imp
             // People update such a workload by hand, and perhaps much later.
             UpdateProgress::Held(_) => Readiness::Ready,
             progress => match judge(agent, sibling, progress, check) {
+                Readiness::FailedByVersion(why) if !is_member(agent, sibling) => Readiness::Failed(format!(
+                    "{why}; if it does not belong to this app, annotate it with `{SKIP_CHECK_ANNOTATION}=true`"
+                )),
                 Readiness::FailedByVersion(why) if change.was_down || !shares_change(agent, sibling) => {
                     Readiness::Failed(why)
                 }
@@ -164,6 +168,10 @@ fn unread_config_map(agent: &AgentContext<'_>, own: &AppWorkload, check: &Releas
         config_map.changed_at.is_some_and(|change| own.has_container_older_than(change, agent.now))
     })?;
     Some(format!("has pods from before the last change of ConfigMap {name}; run `{}`", own.rollout_command("restart")))
+}
+
+fn is_member(agent: &AgentContext<'_>, sibling: &AppWorkload) -> bool {
+    agent.world.app.as_ref().is_some_and(|app| app.members.contains(&sibling.name()))
 }
 
 /// Whether a `sibling` has an image or a ConfigMap in which the candidate differs from stable.

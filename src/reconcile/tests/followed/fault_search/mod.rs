@@ -9,6 +9,7 @@ mod trial;
 
 mod liveness;
 mod outages;
+mod reverts;
 mod verdicts;
 
 use crate::blame::tests::random::{self, SeededRandom};

@@ -1,0 +1,45 @@
+//! The paths from which Flux or Argo CD renders a release. Each can be of any of its repositories.
+
+use serde_json::Value;
+
+use super::ToolStatus;
+use crate::object::items;
+
+impl ToolStatus<'_> {
+    pub(crate) fn source_paths(self) -> Vec<String> {
+        let spec = self.0.spec();
+        let mut paths = local_paths(spec);
+        paths.extend(spec["path"].as_str().map(str::to_owned));
+        paths
+    }
+}
+
+/// The charts and values files in the `spec` of an Application or a HelmRelease.
+pub(crate) fn local_paths(spec: &Value) -> Vec<String> {
+    let chart = &spec["chart"]["spec"];
+    let mut paths = Vec::new();
+    if chart["sourceRef"]["kind"] == "GitRepository" {
+        paths.extend(texts(&chart["valuesFiles"]).chain(chart["chart"].as_str()).map(str::to_owned));
+    }
+    for source in items(&spec["sources"]).chain([&spec["source"]]) {
+        let directory = source["path"].as_str();
+        let files = texts(&source["helm"]["valueFiles"]).filter_map(|file| from_root(directory, file));
+        paths.extend(files.chain(directory.map(str::to_owned)));
+    }
+    paths
+}
+
+fn texts(list: &Value) -> impl Iterator<Item = &str> {
+    items(list).filter_map(Value::as_str)
+}
+
+/// `$name/file` and `/file` start at the root of a repository.
+fn from_root(directory: Option<&str>, file: &str) -> Option<String> {
+    if file.starts_with(['$', '/']) {
+        return Some(file.split_once('/')?.1.to_owned());
+    }
+    Some(match directory? {
+        "" => file.to_owned(),
+        directory => format!("{directory}/{file}"),
+    })
+}

@@ -1,0 +1,74 @@
+//! Finds the siblings that are part of a release, so that their failure counts against its commits.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use super::history::RevertPaths;
+use super::live::applier_of;
+use crate::api::deploy_tool::ToolStatus;
+use crate::api::siblings::are_applied_together;
+use crate::api::workload::revert_paths;
+use crate::blame::{FileRole, InputSearch};
+use crate::git::RepositoryError;
+use crate::ids::CommitSha;
+use crate::object::Object;
+use crate::reconcile::Controller;
+use crate::reconcile::sources::{LoadedCommit, Source};
+use crate::rollout::input::app::AppWorkload;
+use crate::rollout::input::world::World;
+
+impl Controller {
+    /// See `AppWorkloads::members`. Git is read only for a changed sibling that lacks pods.
+    pub(super) async fn members_of_release(
+        &self,
+        world: &World,
+        own: &Object,
+        siblings: &[AppWorkload],
+        managing: Option<&(Arc<Source>, Arc<LoadedCommit>)>,
+    ) -> Result<BTreeSet<String>, RepositoryError> {
+        let mut members = BTreeSet::new();
+        for sibling in siblings {
+            let is_member = match managing {
+                _ if are_applied_together(own, &sibling.object) => true,
+                Some((source, loaded)) if sibling.pods.is_some() && sibling.counts().lacks_pods() => {
+                    let paths = RevertPaths::new(source, loaded, revert_paths(&world.agent));
+                    let namespaces = &source.options.rules.tool_namespaces;
+                    let release = applier_of(&*self.cluster, &sibling.object, namespaces).await;
+                    let state = world.recorded_state();
+                    is_changed_by(state.deployed_commits(), &sibling.object, release.as_deref(), &paths).await?
+                }
+                Some(_) | None => false,
+            };
+            if is_member {
+                members.insert(sibling.name());
+            }
+        }
+        Ok(members)
+    }
+}
+
+/// Whether `revertPaths` define a `workload`, or the `commits` edit it, its `release`, or a file
+/// of that release.
+async fn is_changed_by(
+    commits: &[CommitSha],
+    workload: &Object,
+    release: Option<&Object>,
+    paths: &RevertPaths<'_>,
+) -> Result<bool, RepositoryError> {
+    let files = InputSearch::at(paths.repository, paths.tip).await?;
+    if files.defines(&paths.paths, &workload.key()).await? {
+        return Ok(true);
+    }
+    let mut changes = paths.edits_outside(commits).await?;
+    for commit in commits {
+        if let Some(parent) = paths.parent_of(commit).await? {
+            changes.push(paths.changes(&parent, commit).await?);
+        }
+    }
+    let inputs = files.inputs(&[], release.map(ToolStatus)).await?;
+    Ok(changes.iter().flat_map(|change| change.edits()).any(|edit| {
+        let document = &edit.place.document;
+        let is_of_release = document.name.is_empty() && inputs.role(&edit.place.file) == FileRole::Input;
+        is_of_release || [workload].into_iter().chain(release).any(|object| document.is(&object.key()))
+    }))
+}
