@@ -126,7 +126,7 @@ impl GuiltyCommits {
                 let harm = revert
                     .breaks_references(&outside)
                     .or_else(|| revert.releases_dependents(app, &outside))
-                    .or_else(|| restores_removed_name(&revert.files, &app.elsewhere));
+                    .or_else(|| restores_removed_name(&revert.files, &app.elsewhere, &app.change.hosts));
                 if harm.is_none() && app.doubt.is_none() && !app.is_only_proposed {
                     return revert;
                 }

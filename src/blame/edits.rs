@@ -105,6 +105,11 @@ impl CommitEdit {
         ends.iter().any(|end| key.ends_with(end))
     }
 
+    /// Whether both set the same key to the same value, in different files or objects.
+    pub(super) fn is_twin_of(&self, other: &Self) -> bool {
+        self.place != other.place && self.place.keys == other.place.keys && self.new == other.new
+    }
+
     pub(super) fn is_encrypted(&self) -> bool {
         is_encrypted(self.new.to_string().as_bytes())
     }

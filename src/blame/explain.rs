@@ -7,13 +7,12 @@
 use std::collections::BTreeSet;
 
 use super::attribute::{FailedApp, is_description};
-use super::edits::{CommitEdit, edits_in};
-use super::files::{may_be_deployed, may_be_passed};
+use super::edits::{CommitEdit, DocumentName, edits_in};
 use super::identify::{GuiltyCommits, PathHistory};
 use super::inputs::{AppInputs, FileRole};
 use super::words::UntracedChange;
 use crate::ids::{CommitSha, TreePath};
-use crate::object::Kind;
+use crate::object::{Kind, ObjectKey};
 use crate::text::some_of;
 
 const UNCERTAIN: &str = "the commit behind this version is uncertain; revert the right one of these suspects: ";
@@ -24,7 +23,7 @@ const NO_COMMIT: &str =
 const SOURCE_KINDS: [&str; 5] = ["ApplicationSet", "GitRepository", "HelmChart", "HelmRepository", "OCIRepository"];
 
 /// The keys of credentials end with these words.
-const CREDENTIAL_WORDS: [&str; 4] = ["key", "password", "secret", "token"];
+const CREDENTIAL_WORDS: [&str; 5] = ["key", "password", "secret", "secrets", "token"];
 
 /// The commits that Serin blames, and how well they explain the version.
 pub(crate) struct BlamedCause {
@@ -76,8 +75,7 @@ pub(crate) struct RivalRules<'a> {
 
 impl<'a> RivalRules<'a> {
     pub(crate) fn new(app: &'a FailedApp, inputs: &'a AppInputs, guilty: Option<&GuiltyCommits>) -> Self {
-        let mut blamed = guilty.map(|guilty| edits_in(&guilty.files)).unwrap_or_default();
-        blamed.retain(|edit| guilty.is_some_and(|guilty| !guilty.unread.contains(&edit.place.file)));
+        let blamed = guilty.map(|guilty| edits_in(&guilty.files)).unwrap_or_default();
         let untraced = app.change.without(&blamed);
         Self { app, inputs, blamed, untraced, lacks_evidence: guilty.is_none_or(|guilty| guilty.is_inferred) }
     }
@@ -88,55 +86,52 @@ impl<'a> RivalRules<'a> {
 
     /// Whether an `edit` that is not blamed can explain a difference.
     pub(crate) fn is_rival(&self, edit: &CommitEdit) -> bool {
-        let file = &edit.place.file;
-        let role = self.inputs.role(file);
         let is_shown = self.app.change.overlap(edit) > 0;
+        if is_shown && self.untraced.is_touched_by(edit) {
+            return true;
+        }
         // The same edit for another environment or agent casts no doubt on the blamed one.
-        let is_twin = self.blamed.iter().any(|own| own.key() == edit.key() && own.new == edit.new);
-        if is_twin || edit.is_scale_to_zero() {
+        if self.blamed.iter().any(|own| own.is_twin_of(edit)) || edit.is_scale_to_zero() || is_description(edit) {
             return false;
         }
-        if is_shown && self.untraced.is_touched_by(edit) {
-            return match role {
-                FileRole::Input | FileRole::Possible => true,
-                FileRole::OfOtherApp => may_be_deployed(file),
-                FileRole::Unread => may_be_deployed(file) && may_be_passed(file),
-            };
-        }
-        let has_effect = self.concerns_app(edit) && !is_description(edit);
-        match role {
-            FileRole::Input if is_shown && self.blamed.iter().all(|own| own.key() != edit.key()) => has_effect,
-            FileRole::Input => {
-                has_effect && (!self.is_traced() || self.sets_secret(edit) || self.sets_credential(edit))
-            }
-            FileRole::Possible => has_effect && (!self.is_traced() || self.sets_secret(edit)),
-            // A parent applies the manifest of the release.
-            FileRole::OfOtherApp => !self.is_traced() && self.app.is_release(&edit.place.document),
+        let is_unexplained = !self.is_traced() && self.concerns_app(edit);
+        match self.inputs.role(&edit.place.file) {
             FileRole::Unread => false,
+            _ if self.sets_secret(edit) => true,
+            FileRole::Input => {
+                let has_same_words = is_shown && self.blamed.iter().all(|own| own.key() != edit.key());
+                is_unexplained || self.concerns_app(edit) && (has_same_words || self.sets_credential(edit))
+            }
+            FileRole::Possible => is_unexplained || edit.is_encrypted() && self.sets_credential(edit),
+            // A parent applies the manifest of the release.
+            FileRole::OfOtherApp => is_unexplained && self.app.is_release(&edit.place.document),
         }
     }
 
     /// Whether it edits values, a template, or an object that the app may use.
     fn concerns_app(&self, edit: &CommitEdit) -> bool {
         let document = &edit.place.document;
-        document.name.is_empty()
-            || SOURCE_KINDS.contains(&document.kind.as_str())
-            || self.app.may_own(document)
-            || self.sets_secret(edit)
+        document.name.is_empty() || SOURCE_KINDS.contains(&document.kind.as_str()) || self.app.may_own(document)
     }
 
     /// Only new pods get the variables of an edited Secret, and the versions do not show that.
     fn sets_secret(&self, edit: &CommitEdit) -> bool {
-        let document = &edit.place.document;
-        let mut secrets = self.app.objects.iter().filter(|own| own.kind == Kind::SECRET);
-        document.kind.ends_with("Secret") && secrets.any(|own| own.name.contains(&document.name))
+        let DocumentName { kind, namespace, name, .. } = &edit.place.document;
+        let is_it = |own: &ObjectKey| own.name == *name && (namespace.is_empty() || own.namespace == *namespace);
+        kind.ends_with("Secret") && self.secrets().any(is_it)
     }
 
-    /// The same for a value from which the tool may render a Secret.
+    /// The same for a value or a file from which the tool may render a Secret.
     fn sets_credential(&self, edit: &CommitEdit) -> bool {
-        let key = edit.key();
-        let is_credential = edit.is_encrypted() || CREDENTIAL_WORDS.iter().any(|word| key.ends_with(word));
-        is_credential && self.app.objects.iter().any(|own| own.kind == Kind::SECRET)
+        let is_credential = |key: &String| CREDENTIAL_WORDS.iter().any(|word| key.to_lowercase().ends_with(word));
+        let is_generated = edit.place.file.as_str().ends_with(".env") && self.app.change.overlap(edit) == 0;
+        let is_value = edit.is_encrypted() || edit.place.keys.iter().any(is_credential) || is_generated;
+        let document = &edit.place.document;
+        is_value && (document.name.is_empty() || self.app.is_release(document)) && self.secrets().next().is_some()
+    }
+
+    fn secrets(&self) -> impl Iterator<Item = &ObjectKey> {
+        self.app.objects.iter().filter(|own| own.kind == Kind::SECRET)
     }
 
     /// `finding` is the result of [`PathHistory::blame`].

@@ -6,8 +6,7 @@ use crate::ids::TreePath;
 use crate::text::names_prompt;
 
 /// Directories whose files usually reach no cluster.
-const DEVELOPMENT_DIRECTORIES: [&str; 8] =
-    [".devcontainer", "doc", "docs", "example", "examples", "scripts", "test", "tests"];
+const DEVELOPMENT_DIRECTORIES: [&str; 7] = [".devcontainer", "doc", "docs", "example", "examples", "scripts", "tests"];
 
 /// Files that a tool can render or apply, even if no chart or kustomization names them.
 const SOURCE_ENDINGS: [&str; 7] = [".cue", ".gotmpl", ".jsonnet", ".libsonnet", ".tpl", ".yaml", ".yml"];
@@ -34,12 +33,6 @@ pub(super) fn is_source(file: &TreePath) -> bool {
 pub(super) fn is_own_source(file: &TreePath) -> bool {
     let path = file.as_str();
     is_source(file) || names_prompt(path) || OWN_SOURCE_ENDINGS.iter().any(|end| path.ends_with(end))
-}
-
-/// Whether a pipeline may pass it to its tool, as with `--set-file` or `--from-env-file`.
-pub(super) fn may_be_passed(file: &TreePath) -> bool {
-    let name = file_name(file);
-    !name.starts_with('.') && [".env", ".json", ".md", ".txt"].iter().any(|end| name.ends_with(end))
 }
 
 /// Whether a file outside of `revertPaths` can be part of a release.

@@ -66,8 +66,9 @@ pub(crate) enum Succession {
     Combined,
     /// The newest has replaced the values of the others.
     Overwritten,
-    /// The same for images or charts, so that git has nothing of the others to lose.
-    NewerArtifact,
+    /// They make the same edit in several places, or select one image or chart after another. Git
+    /// has nothing of them that could be good.
+    OneChange,
 }
 
 /// Successive edits of one value, as a single edit.
@@ -160,12 +161,17 @@ impl PathHistory {
     }
 
     fn succession(&self, ages: &Ages, evidence: &[CommitEdit], inputs: &AppInputs) -> Succession {
-        let Some(newest) = ages.first().filter(|_| self.edit_same_values(ages, inputs)) else {
-            return Succession::Combined;
+        let mut edits = ages.iter().map(|age| self.suspected_edits(*age, inputs));
+        let newest = edits.next().unwrap_or_default();
+        let has_twins = |other: Vec<CommitEdit>| {
+            other.len() == newest.len() && other.iter().all(|edit| newest.iter().any(|own| own.is_twin_of(edit)))
         };
-        let newest = self.suspected_edits(*newest, inputs);
-        if newest.iter().all(CommitEdit::selects_artifact) {
-            Succession::NewerArtifact
+        if edits.all(has_twins) {
+            Succession::OneChange
+        } else if !self.edit_same_values(ages, inputs) {
+            Succession::Combined
+        } else if newest.iter().all(CommitEdit::selects_artifact) {
+            Succession::OneChange
         } else if evidence.iter().all(|run| newest.iter().any(|edit| edit.has_all_words_of(run))) {
             Succession::Overwritten
         } else {

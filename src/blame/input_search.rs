@@ -7,10 +7,10 @@ use super::edits::{documents, file_name, is_template};
 use super::inputs::{AppInputs, names_file, references};
 use super::overrides::is_override_file;
 use crate::api::deploy_tool::ToolStatus;
+use crate::api::workload::TESTED_KINDS;
 use crate::git::{Repository, RepositoryError, Snapshot};
 use crate::ids::{CommitSha, TreePath};
 use crate::manifest::is_manifest;
-use crate::object::ObjectKey;
 use crate::render::{CHART_FILE, KUSTOMIZATION_FILES, resolve};
 
 /// What Helm reads in each chart, without `.Files`.
@@ -73,16 +73,18 @@ impl<'a> InputSearch<'a> {
         Ok(inputs)
     }
 
-    /// Whether a manifest in these `paths` defines an `object`.
-    pub(crate) async fn defines(&self, paths: &[TreePath], object: &ObjectKey) -> Result<bool, RepositoryError> {
-        let manifests = paths.iter().flat_map(|path| self.files_in(path)).filter(|file| is_manifest(file));
-        for file in Vec::from_iter(manifests.take(MAX_FILES)) {
+    /// The names of the Deployments and StatefulSets in the manifests among these `inputs`.
+    pub(crate) async fn workloads(&self, inputs: &AppInputs) -> Result<BTreeSet<String>, RepositoryError> {
+        let paths = inputs.named.iter().chain(&inputs.directories);
+        let files = BTreeSet::from_iter(paths.flat_map(|path| self.files_in(path)).filter(|file| is_manifest(file)));
+        let mut names = BTreeSet::new();
+        for file in files.into_iter().take(MAX_FILES) {
             let text = self.text(file).await?;
-            if documents(file, Some(text.as_bytes())).unwrap_or_default().keys().any(|name| name.is(object)) {
-                return Ok(true);
-            }
+            let objects = documents(file, Some(text.as_bytes())).unwrap_or_default().into_keys();
+            let workloads = objects.filter(|object| TESTED_KINDS.iter().any(|kind| kind.kind == object.kind));
+            names.extend(workloads.map(|workload| workload.name).filter(|name| !name.is_empty()));
         }
-        Ok(false)
+        Ok(names)
     }
 
     /// Adds a file or a directory. Returns the paths that it refers to.

@@ -39,6 +39,11 @@ impl AppInputs {
         Self { named: [TreePath::new("")].into(), ..Self::default() }
     }
 
+    /// For a release whose own spec has changed. A parent can render that from any file.
+    pub(crate) fn with_unknown_parent(self) -> Self {
+        Self { is_complete: false, other_charts: BTreeSet::new(), ..self }
+    }
+
     pub(crate) fn role(&self, file: &TreePath) -> FileRole {
         let is_in = |paths: &BTreeSet<TreePath>| paths.iter().any(|path| path.overlaps(file));
         if is_in(&self.named) && !self.is_chart_test(file) || self.named.contains(file) {

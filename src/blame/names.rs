@@ -9,29 +9,18 @@ use crate::object::fields::changed_leaves;
 use crate::text::names_prompt;
 
 /// What has one of these words in its path serves models or hosts to others.
-const SERVER_WORDS: [&str; 12] = [
-    "gateway",
-    "inference",
-    "ingress",
-    "kserve",
-    "litellm",
-    "llm",
-    "ollama",
-    "proxy",
-    "router",
-    "sglang",
-    "tgi",
-    "vllm",
-];
+const SERVER_WORDS: &str = "gateway inference ingress kserve kubeai litellm llm model models nim ollama proxy router \
+                            server serving sglang tgi triton vllm";
 
 /// A key with one of these words gives something its name.
 const DEFINING_WORDS: [&str; 3] = ["alias", "host", "name"];
 
 /// The doubt about undoing these `files`, if the same commits remove a restored name `elsewhere`.
-/// It does not quote the name, because values can be secret.
+/// The app calls these `hosts`. The doubt does not quote the name, because values can be secret.
 pub(super) fn restores_removed_name(
     files: &BTreeMap<TreePath, FileChange>,
     elsewhere: &[PathCommit],
+    hosts: &BTreeSet<String>,
 ) -> Option<String> {
     let own_edits = Vec::from_iter(edits_in(files).into_iter().flat_map(within_files));
     for commit in elsewhere {
@@ -43,7 +32,8 @@ pub(super) fn restores_removed_name(
             let edits = edits_between(file, &change.before, &change.after);
             let edits = Vec::from_iter(edits.into_iter().flat_map(within_files));
             for own in &own_edits {
-                let is_gone = |name: &String| edits.iter().any(|edit| mentions(edit, name) && !is_use(edit, own));
+                let is_gone =
+                    |name: &String| edits.iter().any(|edit| mentions(edit, name) && !is_use(edit, own, hosts));
                 if restored_names(own).intersection(&removed).any(is_gone) {
                     let place = &own.place;
                     return Some(format!(
@@ -69,8 +59,11 @@ fn within_files(edit: CommitEdit) -> Vec<CommitEdit> {
 }
 
 /// Whether an `edit` only switches another user of a name, as the `own` edit does.
-fn is_use(edit: &CommitEdit, own: &CommitEdit) -> bool {
-    if !server_words(edit).is_subset(&server_words(own)) {
+fn is_use(edit: &CommitEdit, own: &CommitEdit, hosts: &BTreeSet<String>) -> bool {
+    let is_server = |word: &String| {
+        SERVER_WORDS.split(' ').chain(hosts.iter().flat_map(|host| host.split('-'))).any(|known| known == word)
+    };
+    if path_words(edit).difference(&path_words(own)).any(is_server) {
         return false;
     }
     let has_same_file_name = file_name(&edit.place.file) == file_name(&own.place.file);
@@ -82,10 +75,9 @@ fn is_use(edit: &CommitEdit, own: &CommitEdit) -> bool {
     is_same_setting || is_replacement && !defines
 }
 
-fn server_words(edit: &CommitEdit) -> BTreeSet<&'static str> {
+fn path_words(edit: &CommitEdit) -> BTreeSet<String> {
     let path = format!("{} {}", edit.place.file, edit.place.document.name).to_lowercase();
-    let words = Vec::from_iter(path.split(|letter: char| !letter.is_alphanumeric()));
-    SERVER_WORDS.into_iter().filter(|word| words.contains(word)).collect()
+    path.split(|letter: char| !letter.is_alphanumeric()).filter(|word| !word.is_empty()).map(str::to_owned).collect()
 }
 
 fn mentions(edit: &CommitEdit, name: &str) -> bool {

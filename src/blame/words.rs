@@ -19,6 +19,7 @@ use crate::object::fields::changed_leaves;
 
 static COMMENT: LazyLock<Regex> =
     LazyLock::new(|| Regex::new(r"(?m)(^|\s)#.*$|(?s)\{\{-? ?/\*.*?\*/ ?-?\}\}").expect("a valid pattern"));
+static HOST: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"://([a-z0-9-]+)").expect("a valid pattern"));
 static ACTION: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"(?s)\{\{.*?\}\}").expect("a valid pattern"));
 
 #[derive(Clone, Default)]
@@ -177,6 +178,8 @@ pub(crate) struct LiveChange {
     edits: Vec<CommitEdit>,
     /// The old and the new texts of the changed ConfigMap entries.
     entries: Vec<FileChange<String>>,
+    /// The first label of each host in the URLs of the failed version.
+    pub(super) hosts: BTreeSet<String>,
 }
 
 impl LiveChange {
@@ -194,6 +197,7 @@ impl LiveChange {
         let new = fields(failed);
         let has_other_content = old["data"] != new["data"];
         let mut change = Self { edits: edits_of_value(&old["template"], &new["template"]), ..Self::default() };
+        change.hosts = HOST.captures_iter(&new.to_string()).map(|found| found[1].to_owned()).collect();
         let leaves = changed_leaves(&old, &new);
         // Each edited ConfigMap accounts for one checksum. Any other may be that of a Secret.
         let names = BTreeSet::from_iter(

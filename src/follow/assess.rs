@@ -404,6 +404,7 @@ impl FollowInput<'_> {
         if !self.tool.foreign_applied.is_empty() {
             stable.foreign.clone_from(&self.tool.foreign_applied);
         }
+        stable.spec = self.tool.applied_spec.clone().or(stable.spec);
         let version = DeployedVersion { commits: Vec::new(), passed_steps: 0, ..version };
         DeployRecord { stable, replaced: Vec::new(), ..self.record(version) }
     }

@@ -59,9 +59,9 @@ impl RevertScope<'_> {
         let failed = Vec::from_iter(all.iter().filter(|commit| self.has_failed_earlier(commit, history)).cloned());
         let earlier = all.get(1..).unwrap_or_default();
         let is_certain = match guilty.succession {
-            Succession::NewerArtifact if !is_aborted => true,
+            Succession::OneChange if !is_aborted => true,
             Succession::Overwritten if !is_aborted => earlier.iter().all(|commit| failed.contains(commit)),
-            Succession::NewerArtifact | Succession::Overwritten | Succession::Combined => earlier.is_empty(),
+            Succession::OneChange | Succession::Overwritten | Succession::Combined => earlier.is_empty(),
         };
         let failed = if failed.len() == all.len() { Vec::new() } else { failed };
         (!is_certain).then_some(CommitChoice { all, failed })

@@ -26,6 +26,8 @@ pub(crate) struct ToolReport {
     pub(crate) foreign: BTreeSet<String>,
     /// The completely applied revisions that are no commits of the branch.
     pub(crate) foreign_applied: BTreeSet<String>,
+    /// A digest of the spec of the release, if that is completely applied.
+    pub(crate) applied_spec: Option<String>,
     /// See [`LastChanges::unconfirmed`].
     pub(crate) unconfirmed: Option<String>,
     /// See [`LastChanges::overtaken`]. `None`: the recorded ones stay.

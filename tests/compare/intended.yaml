@@ -182,6 +182,12 @@
     old: 'status: replaced by a newer release: waiting for 1 ready pod of stable; .*'
     new: 'status: step 1: .*; pods of an earlier candidate serve until others do.*'
     diverges: true
+  - why: The proposed revert keeps the commits that have not failed.
+    note: A proposed revert also undid the commits that had followed a rejected one
+    kind: scenario
+    input: ' followed '
+    old: 'status: .* has already failed by itself, so you may not need to revert all of .*'
+    new: 'status: .* has already failed by itself, so the revert keeps .*'
   - why: "`serin init` lets a new source accept a renamed ServiceAccount."
     unnoticed: The command writes new files, and existing sources keep their lists.
     kind: example

@@ -1,9 +1,9 @@
-//! The paths from which Flux or Argo CD renders a release. Each can be of any of its repositories.
+//! What Flux or Argo CD renders a release from. A path can be of any of its repositories.
 
 use serde_json::Value;
 
 use super::ToolStatus;
-use crate::object::items;
+use crate::object::{items, short_hash};
 
 impl ToolStatus<'_> {
     pub(crate) fn source_paths(self) -> Vec<String> {
@@ -11,6 +11,13 @@ impl ToolStatus<'_> {
         let mut paths = local_paths(spec);
         paths.extend(spec["path"].as_str().map(str::to_owned));
         paths
+    }
+
+    /// Changes with the values, parameters and patches that the release itself has.
+    pub(crate) fn spec_digest(self) -> String {
+        let mut spec = self.0.spec().clone();
+        spec.sort_all_objects();
+        short_hash(spec.to_string().as_bytes())
     }
 }
 

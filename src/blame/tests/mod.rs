@@ -351,6 +351,8 @@ fn a_name_blocks_a_revert_only_if_the_commit_has_removed_its_definition() {
         (model, "web/values.yaml", "env: [{name: MODEL, value: NAME}]", false),
         (model, "web/values.yaml", "ui: {model_name: NAME}", false),
         (model, "shared/values.yaml", "servedModelName: NAME", true),
+        (model, "brain/values.yaml", model, true),
+        (model, "model-server/values.yaml", model, true),
         (model, "vllm/values.yaml", model, true),
         (model, "shared/values.yaml", "model_list: [{model_name: NAME}]", true),
         (model, "shared/values.yaml", "models: [NAME, other]", true),
@@ -366,7 +368,7 @@ fn a_name_blocks_a_revert_only_if_the_commit_has_removed_its_definition() {
             history(&states, 1).commits
         };
         let files = commit("app/values.yaml", own).remove(0).files.unwrap();
-        let doubt = super::names::restores_removed_name(&files, &commit(file, other));
+        let doubt = super::names::restores_removed_name(&files, &commit(file, other), &["brain".to_owned()].into());
         assert_eq!(doubt.is_some(), is_gone, "{own} and {other} in {file}");
     }
 }

@@ -14,10 +14,10 @@ use crate::chain::Chain;
 use crate::cluster::{ClusterError, ClusterReader};
 use crate::ids::AgentKey;
 use crate::object::{Kind, LabelSelector, Object, ObjectKey};
+use crate::reconcile::Controller;
 use crate::reconcile::memory::index_cache::ObjectIndex;
 use crate::reconcile::memory::reference_index::Referent;
 use crate::reconcile::sources::{LoadedCommit, Source};
-use crate::reconcile::{Controller, PassError};
 use crate::rollout::Deployment;
 use crate::rollout::input::app::{AppWorkload, AppWorkloads, owns_pod};
 use crate::rollout::input::world::World;
@@ -52,13 +52,11 @@ impl Controller {
     pub(crate) async fn observe_app(&self, world: &mut World, managing: Option<&(Arc<Source>, Arc<LoadedCommit>)>) {
         let workload = world.other_tool.as_ref().and_then(|objects| objects.deployment.clone());
         let Some(workload) = workload.filter(|_| checks_release(&world.agent)) else { return };
-        let read = async {
-            let app = self.read_app(world, Arc::clone(&workload)).await?;
-            let members = self.members_of_release(world, &workload, &app.siblings, managing).await?;
-            Ok::<_, PassError>(AppWorkloads { members, ..app })
-        };
-        match read.await {
-            Ok(app) => world.app = Some(app),
+        match self.read_app(world, Arc::clone(&workload)).await {
+            Ok(app) => {
+                let members = self.members_of_release(world, &workload, &app.siblings, managing).await;
+                world.app = Some(AppWorkloads { members, ..app });
+            }
             Err(error) => world.app_error = Some(Chain(&error).to_string()),
         }
     }

@@ -35,7 +35,10 @@ impl CauseSearch<'_> {
             Some(_) | None => self.paths.tip,
         };
         let files = InputSearch::at(self.paths.repository, deployed).await?;
-        let inputs = files.inputs(&self.paths.paths, self.release.map(ToolStatus)).await?;
+        let mut inputs = files.inputs(&self.paths.paths, self.release.map(ToolStatus)).await?;
+        if self.is_release_changed_elsewhere() {
+            inputs = inputs.with_unknown_parent();
+        }
         let finding = self.history.blame(self.app.change(), &inputs);
         let rules = RivalRules::new(self.app, &inputs, finding.as_ref().ok());
         let outside = match good {
@@ -43,6 +46,13 @@ impl CauseSearch<'_> {
             None => OutsideChanges::default(),
         };
         Ok(rules.judge(finding, self.history, &outside))
+    }
+
+    /// Whether the release has another spec, and no commit to `revertPaths` has edited it.
+    fn is_release_changed_elsewhere(&self) -> bool {
+        let Some((release, good)) = self.release.zip(self.record.stable.spec.as_ref()) else { return false };
+        let mut edits = self.history.released.clone().flat_map(|age| self.history.commits[age].edits());
+        ToolStatus(release).spec_digest() != *good && !edits.any(|edit| edit.place.document.is(&release.key()))
     }
 
     /// The newest commit that is known to give the good version.
@@ -73,15 +83,17 @@ impl CauseSearch<'_> {
         }
         let everything = ChangedPaths { repository: self.paths.repository, paths: &[TreePath::new("")] };
         // Each role has its own limit, so that many changes of other apps hide none of this one.
-        let of_app = [FileRole::Input, FileRole::Possible];
-        let of_others = if rules.is_traced() { &[][..] } else { &[FileRole::OfOtherApp, FileRole::Unread] };
-        for role in of_app.iter().chain(of_others) {
-            let is_wanted = |file: &TreePath| self.paths.is_outside(file) && inputs.role(file) == *role;
+        for role in [FileRole::Input, FileRole::Possible, FileRole::OfOtherApp, FileRole::Unread] {
+            // Such a file matters only if it has a value that the blamed commits lack.
+            if role == FileRole::Unread && rules.is_traced() {
+                continue;
+            }
+            let is_wanted = |file: &TreePath| self.paths.is_outside(file) && inputs.role(file) == role;
             let changes = match everything.between(good, deployed, is_wanted).await {
                 Err(RepositoryError::TooLarge { .. }) => return Ok(OutsideChanges { is_unread: true, ..outside }),
                 changes => changes?,
             };
-            outside.is_unread |= changes.files.is_none() && of_app.contains(role);
+            outside.is_unread |= changes.files.is_none() && matches!(role, FileRole::Input | FileRole::Possible);
             outside.edits.extend(changes.edits().into_iter().filter(|edit| rules.is_rival(edit)));
         }
         let files = BTreeSet::from_iter(outside.edits.iter().map(|edit| edit.place.file.clone()));

@@ -25,7 +25,7 @@ impl Controller {
         own: &Object,
         siblings: &[AppWorkload],
         managing: Option<&(Arc<Source>, Arc<LoadedCommit>)>,
-    ) -> Result<BTreeSet<String>, RepositoryError> {
+    ) -> BTreeSet<String> {
         let mut members = BTreeSet::new();
         for sibling in siblings {
             let is_member = match managing {
@@ -35,7 +35,10 @@ impl Controller {
                     let namespaces = &source.options.rules.tool_namespaces;
                     let release = applier_of(&*self.cluster, &sibling.object, namespaces).await;
                     let state = world.recorded_state();
-                    is_changed_by(state.deployed_commits(), &sibling.object, release.as_deref(), &paths).await?
+                    let commits = state.deployed_commits();
+                    // The next pass tries again.
+                    is_defined_with(own, &sibling.object, &paths).await == Ok(true)
+                        || is_changed_by(commits, &sibling.object, release.as_deref(), &paths).await == Ok(true)
                 }
                 Some(_) | None => false,
             };
@@ -43,28 +46,33 @@ impl Controller {
                 members.insert(sibling.name());
             }
         }
-        Ok(members)
+        members
     }
 }
 
-/// Whether `revertPaths` define a `workload`, or the `commits` edit it, its `release`, or a file
-/// of that release.
+/// Whether the manifests of the `own` workload define the `other` one too. A kustomization gives
+/// both names the same prefix and suffix.
+async fn is_defined_with(own: &Object, other: &Object, paths: &RevertPaths<'_>) -> Result<bool, RepositoryError> {
+    let files = InputSearch::at(paths.repository, paths.tip).await?;
+    let names = files.workloads(&files.inputs(&paths.paths, None).await?).await?;
+    let mut affixes = names.iter().filter_map(|name| own.name().split_once(name.as_str())).chain([("", "")]);
+    Ok(affixes.any(|(prefix, suffix)| names.iter().any(|name| other.name() == format!("{prefix}{name}{suffix}"))))
+}
+
+/// Whether the `commits` edit a `workload`, its `release`, or a file of that release.
 async fn is_changed_by(
     commits: &[CommitSha],
     workload: &Object,
     release: Option<&Object>,
     paths: &RevertPaths<'_>,
 ) -> Result<bool, RepositoryError> {
-    let files = InputSearch::at(paths.repository, paths.tip).await?;
-    if files.defines(&paths.paths, &workload.key()).await? {
-        return Ok(true);
-    }
     let mut changes = paths.edits_outside(commits).await?;
     for commit in commits {
         if let Some(parent) = paths.parent_of(commit).await? {
             changes.push(paths.changes(&parent, commit).await?);
         }
     }
+    let files = InputSearch::at(paths.repository, paths.tip).await?;
     let inputs = files.inputs(&[], release.map(ToolStatus)).await?;
     Ok(changes.iter().flat_map(|change| change.edits()).any(|edit| {
         let document = &edit.place.document;

@@ -110,6 +110,7 @@ impl ToolReader<'_> {
             revisions: revisions.iter().map(|revision| revision.text.clone()).collect(),
             foreign: &own.attempted.foreign | &parent.attempted.foreign,
             foreign_applied: &own.applied.foreign | &parent.applied.foreign,
+            applied_spec: release.is_in_sync().then(|| release.spec_digest()),
             ..ToolReport::default()
         };
 

@@ -109,6 +109,8 @@ pub(crate) struct StableCommits {
     pub(crate) applied: Option<CommitSha>,
     /// The last known revisions of other sources with which the Deployment was still stable.
     pub(crate) foreign: BTreeSet<String>,
+    /// The same for a digest of the spec of its Application, Kustomization or HelmRelease.
+    pub(crate) spec: Option<String>,
 }
 
 impl DeployRecord {
@@ -220,6 +222,8 @@ struct StoredRecord {
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     good_foreign: BTreeSet<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    good_spec: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     unconfirmed: Option<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     overtaken: Vec<CommitSha>,
@@ -252,6 +256,7 @@ impl From<StoredRecord> for DeployRecord {
             appeared_at,
             foreign,
             good_foreign,
+            good_spec,
             unconfirmed,
             overtaken,
             commits,
@@ -282,7 +287,7 @@ impl From<StoredRecord> for DeployRecord {
             delivery,
             mode: RolloutMode::from_stored(in_place),
             changes: LastChanges { pushed: searched, applied, unconfirmed, overtaken },
-            stable: StableCommits { origin: stable, applied: good, foreign: good_foreign },
+            stable: StableCommits { origin: stable, applied: good, foreign: good_foreign, spec: good_spec },
         }
     }
 }
@@ -308,6 +313,7 @@ impl From<DeployRecord> for StoredRecord {
             appeared_at: record.version.as_ref().and_then(|version| version.appeared_at.clone()),
             foreign: record.version.map(|version| version.foreign).unwrap_or_default(),
             good_foreign: record.stable.foreign,
+            good_spec: record.stable.spec,
             unconfirmed: record.changes.unconfirmed,
             overtaken: record.changes.overtaken,
         }

@@ -34,6 +34,53 @@ fn a_good_commit_stays_if_another_file_can_explain_the_failure() {
     }
 }
 
+/// Commits a `file`, and deploys a prompt that it has made rude, together with a good tag.
+fn with_rude_file(
+    deployer: Deployer,
+    file: &str,
+    texts: [&str; 2],
+    change: impl Fn(&AgentTest),
+) -> (AgentTest, CommitSha) {
+    let (mut renderer, mut test) = app(deployer);
+    test.add_file(file, texts[0]);
+    test.set("1.0.0", "1.5.0");
+    renderer.release(&mut test, 400);
+    let bad = test.add_file(file, texts[1]);
+    test.set("1.5.0", "2.0.0");
+    change(&test);
+    renderer.chart_words = " rude".to_owned();
+    renderer.release(&mut test, 60);
+    (test, bad)
+}
+
+#[test]
+fn a_file_of_any_name_is_a_suspect_if_the_pods_show_its_edit() {
+    for file in ["app/config.toml", "app/system.md", "shared/system.j2", "envs/test/tone.yaml"] {
+        let (test, bad) = with_rude_file(Deployer::Pipeline, file, ["", "rude"], |_| {});
+        assert_left_to_person(&test, bad.short());
+    }
+}
+
+#[test]
+fn the_files_of_a_parent_are_suspects_if_the_application_has_changed() {
+    let texts = ["guardrails: {enabled: true}", "guardrails: {enabled: false}"];
+    let (test, bad) = with_rude_file(Deployer::ArgoCd, "other/guards.yaml", texts, |test| {
+        test.tool_reports(super::tools::APPLICATION, &json!({"spec": {"project": "unguarded"}}));
+    });
+    assert_left_to_person(&test, bad.short());
+}
+
+#[test]
+fn the_same_edit_in_two_commits_is_one_change() {
+    let (renderer, mut test) = app(Deployer::ArgoCd);
+    test.add_file("app/values-staging.yaml", "prompt: brief\n");
+    renderer.release(&mut test, 30);
+    test.edit_file("app/values-staging.yaml", "brief", "rude");
+    test.set("brief", "rude");
+    renderer.release(&mut test, 60);
+    assert_eq!(test.in_git(VALUES), FIRST, "{}", test.message());
+}
+
 #[test]
 fn an_annotation_that_comes_after_its_release_hides_no_suspect() {
     for (file, old, new) in [(SHARED, "false", "true"), (VALUES, "chart: 7", "chart: 8")] {
@@ -100,11 +147,14 @@ fn a_new_key_that_only_new_pods_get_is_a_suspect() {
     };
     test.cluster.edit("helm", &key(Kind::DEPLOYMENT, "agent"), read_secret).unwrap();
     let mut test = joined(test, "replicas: 2", STEPS);
+    let staging =
+        test.add_file("staging.yaml", "{kind: Secret, metadata: {name: keys, namespace: staging}, data: {a: b}}");
     let rotation = test.add_file("keys.yaml", "{kind: SealedSecret, metadata: {name: keys}, spec: {a: b}}");
     test.set("brief", "rude");
     test.cluster.edit("helm", &key(Kind::CONFIG_MAP, "prompt"), |live| live.set(&["data", "PROMPT"], "rude")).unwrap();
     test.run_for(60);
     assert_left_to_person(&test, rotation.short());
+    assert!(!test.message().contains(staging.short()), "{}", test.message());
 }
 
 #[test]
