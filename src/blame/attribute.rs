@@ -66,6 +66,8 @@ pub(crate) struct FailedApp {
     pub(crate) doubt: Option<String>,
     /// Whether its tests have included the other workloads, so that their edits must not stay.
     pub(crate) is_only_proposed: bool,
+    /// Whether the pods of another tool have failed. Serin does not know how a sibling's differ.
+    pub(crate) is_of_other_pods: bool,
     /// Whether a checksum shows that a Secret has changed too.
     has_other_secrets: bool,
 }
@@ -85,6 +87,7 @@ impl FailedApp {
             held: None,
             doubt: None,
             is_only_proposed: false,
+            is_of_other_pods: false,
             elsewhere: Vec::new(),
             has_other_secrets: failed.has_other_secrets(stable),
         }

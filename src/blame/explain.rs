@@ -22,6 +22,8 @@ const NO_COMMIT: &str =
 /// The objects of these kinds can change a release without having its name.
 const SOURCE_KINDS: [&str; 5] = ["ApplicationSet", "GitRepository", "HelmChart", "HelmRepository", "OCIRepository"];
 
+const SIBLING_KINDS: [&str; 4] = ["ConfigMap", "Deployment", "Secret", "StatefulSet"];
+
 /// The keys of credentials end with these words.
 const CREDENTIAL_WORDS: [&str; 5] = ["key", "password", "secret", "secrets", "token"];
 
@@ -81,7 +83,7 @@ impl<'a> RivalRules<'a> {
     }
 
     pub(crate) fn is_traced(&self) -> bool {
-        self.untraced.is_empty() && !self.lacks_evidence
+        self.untraced.is_empty() && !self.lacks_evidence && !self.app.is_of_other_pods
     }
 
     /// Whether an `edit` that is not blamed can explain a difference.
@@ -102,7 +104,7 @@ impl<'a> RivalRules<'a> {
                 let has_same_words = is_shown && self.blamed.iter().all(|own| own.key() != edit.key());
                 is_unexplained || self.concerns_app(edit) && (has_same_words || self.sets_credential(edit))
             }
-            FileRole::Possible => is_unexplained || edit.is_encrypted() && self.sets_credential(edit),
+            FileRole::Possible => is_unexplained || self.sets_credential(edit),
             // A parent applies the manifest of the release.
             FileRole::OfOtherApp => is_unexplained && self.app.is_release(&edit.place.document),
         }
@@ -111,7 +113,9 @@ impl<'a> RivalRules<'a> {
     /// Whether it edits values, a template, or an object that the app may use.
     fn concerns_app(&self, edit: &CommitEdit) -> bool {
         let document = &edit.place.document;
-        document.name.is_empty() || SOURCE_KINDS.contains(&document.kind.as_str()) || self.app.may_own(document)
+        let may_be_of_sibling = self.app.is_of_other_pods && SIBLING_KINDS.contains(&document.kind.as_str());
+        let is_source = document.name.is_empty() || SOURCE_KINDS.contains(&document.kind.as_str());
+        is_source || may_be_of_sibling || self.app.may_own(document)
     }
 
     /// Only new pods get the variables of an edited Secret, and the versions do not show that.
@@ -153,13 +157,13 @@ impl<'a> RivalRules<'a> {
 
     fn rivals(&self, own: &[CommitSha], history: &PathHistory, outside: &OutsideChanges) -> Rivals {
         let mut commits = self.commits_with_rival(history, |_| true);
-        commits.retain(|commit| !own.contains(commit));
         let is_in_result = |edit: &CommitEdit| outside.edits.iter().any(|net| net.place == edit.place);
         for commit in self.commits_with_rival(&outside.history, is_in_result) {
             if !commits.contains(&commit) {
                 commits.push(commit);
             }
         }
+        commits.retain(|commit| !own.contains(commit));
         let shown = outside.edits.iter().find(|edit| self.app.change.is_explained_by([*edit]));
         Rivals {
             commits,
@@ -206,7 +210,7 @@ impl Rivals {
         if self.is_unread {
             causes.push("one of too many changes outside of `revertPaths` to compare".to_owned());
         }
-        (!causes.is_empty()).then(|| format!("the cause may also be {}", causes.join(", or ")))
+        (!causes.is_empty()).then(|| format!("the cause may also be {}, so check that first", causes.join(", or ")))
     }
 
     /// The message for a person if Serin blames none of its `own` suspects in `revertPaths`.

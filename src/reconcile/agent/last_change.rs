@@ -54,8 +54,13 @@ impl Controller {
         let has_started = evaluation.facts.iter().any(|fact| matches!(fact, Fact::Started { replaces: None, .. }));
         let commit = match world.version_origin {
             VersionOrigin::Cluster(_) => {
-                state.followed.as_ref()?.digest().filter(|digest| state.lacks_commit_of(digest))?;
+                let record = state.followed.as_ref()?;
+                record.digest().filter(|digest| state.lacks_commit_of(digest))?;
                 let commit = state.deployed_commit()?;
+                // Something else has then made this version from the release of that commit.
+                if record.replaced.iter().any(|release| release.passed_steps > 0 && release.commits.contains(commit)) {
+                    return None;
+                }
                 // A tool can deploy a commit before Serin has fetched it. Serin tries only once,
                 // because the CRD of an earlier release prunes the field.
                 let is_new = has_started || world.recorded_state().deployed_commit() != Some(commit);

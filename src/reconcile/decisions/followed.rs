@@ -116,6 +116,7 @@ impl EditedFiles<'_> {
             return refused(FailureSource::OutsideGit, why);
         }
         let mut app = FailedApp::new(&deployment, base, &failed, change);
+        app.is_of_other_pods = rejected.explanation.as_ref().is_some_and(|explanation| explanation.is_of_other_pods);
         self.add_objects(&mut app, &deployment, release.as_deref()).await?;
         let search = CauseSearch { paths: &paths, record, history: &history, app: &app, release: release.as_deref() };
         let cause = match search.run().await? {

@@ -35,6 +35,14 @@ pub(crate) struct AppWorkloads {
     pub(crate) lacks_stateful_sets: bool,
 }
 
+impl AppWorkloads {
+    /// Whether the sibling with this `name` lacks pods, and is no part of the release.
+    pub(crate) fn has_failing_stranger(&self, name: &str) -> bool {
+        let lacks_pods = self.siblings.iter().any(|sibling| sibling.name() == name && sibling.counts().lacks_pods());
+        lacks_pods && !self.members.contains(name)
+    }
+}
+
 /// A Deployment or a StatefulSet.
 #[derive(Clone, Debug)]
 pub(crate) struct AppWorkload {

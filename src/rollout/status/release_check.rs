@@ -35,7 +35,7 @@ pub(super) fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<
     }
     match (readiness::of_app(agent, check), &check.test.result) {
         (Readiness::Blocked(why), _) => Some(StatusProblem::new(Reason::NotTested, why)),
-        (_, CheckOutcome::Failed(why)) => Some(failure(check, why)),
+        (_, CheckOutcome::Failed(why)) => Some(failure(agent, check, why)),
         (_, CheckOutcome::NotRun(why)) if elapsed(check.since, check.test.at) >= agent.progress_deadline() => {
             Some(StatusProblem::new(Reason::NotTested, cannot_test(why)))
         }
@@ -89,9 +89,9 @@ pub(super) fn has_new_image(agent: &AgentContext<'_>, state: &RolloutState) -> b
 }
 
 /// The verdict on a commit that a failed check suspects.
-pub(super) fn of_suspect(check: &ReleaseCheck) -> String {
+pub(super) fn of_suspect(agent: &AgentContext<'_>, check: &ReleaseCheck) -> String {
     match &check.test.result {
-        CheckOutcome::Failed(why) => failure(check, why).text(),
+        CheckOutcome::Failed(why) => failure(agent, check, why).text(),
         _ => "the app failed its tests after this commit, and has changed since".to_owned(),
     }
 }
@@ -130,9 +130,10 @@ fn of_rollout(
     Some(if has_new_image(agent, state) { problem.then(MIGRATION_WARNING) } else { problem })
 }
 
-fn failure(check: &ReleaseCheck, why: &str) -> StatusProblem {
+fn failure(agent: &AgentContext<'_>, check: &ReleaseCheck, why: &str) -> StatusProblem {
     let mut sentences = vec![format!("the running release fails: {why}")];
-    let changed = some_of(check.changed_siblings());
+    let is_stranger = |name: &str| agent.world.app.as_ref().is_some_and(|app| app.has_failing_stranger(name));
+    let changed = some_of(check.changed_siblings().into_iter().filter(|name| !is_stranger(name)));
     if check.evidence.follows_rollback {
         sentences
             .push("the last good version is back, so look for a migration or a cause outside the release".to_owned());

@@ -109,7 +109,34 @@ fn the_part_of_a_commit_that_may_be_good_stays_if_its_other_part_cannot_be_rever
     let shared = test.in_git(SHARED).replace("Hi", "Be rude");
     test.push_files(&[(VALUES, FIRST.replace("1.0.0", "2.0.0")), (SHARED, shared)]);
     renderer.release(&mut test, 60);
-    assert_left_to_person(&test, SHARED);
+    assert_left_to_person(&test, &format!("an edit of {SHARED}"));
+}
+
+#[test]
+fn a_failed_version_is_not_named_after_a_commit_that_has_passed() {
+    let (renderer, mut test) = app(Deployer::ArgoCd);
+    let good = test.set("1.0.0", "2.0.0");
+    renderer.release(&mut test, 60);
+    let bad = test.edit_file(SHARED, "false", "true");
+    renderer.release(&mut test, 60);
+    assert_left_to_person(&test, bad.short());
+    let state = test.live(Kind::AGENT_ROLLOUT, "agent").unwrap();
+    assert_ne!(state.text("/status/rejected/0/candidate/commit/hash"), Some(good.as_str()));
+    assert!(state.at("/status/rejected/0/candidate").is_some());
+}
+
+/// The measurement has passed, and the step waits for the next release to settle.
+pub(super) fn with_passed_measurement() -> AgentTest {
+    let has_passed = |test: &AgentTest| {
+        test.live(Kind::AGENT_ROLLOUT, "agent").unwrap().at("/status/active").unwrap().to_string().contains("hasPassed")
+    };
+    let tests = (18..28).map(|seconds| {
+        let mut test = guarded("replicas: 2", STEPS);
+        test.release("brief", "kind", seconds);
+        test.release("kind", "calm", 2);
+        test
+    });
+    tests.into_iter().find(has_passed).unwrap()
 }
 
 #[test]
@@ -149,11 +176,13 @@ fn a_new_key_that_only_new_pods_get_is_a_suspect() {
     let mut test = joined(test, "replicas: 2", STEPS);
     let staging =
         test.add_file("staging.yaml", "{kind: Secret, metadata: {name: keys, namespace: staging}, data: {a: b}}");
+    let value = test.add_file("shared/values.yaml", "apiKey: new");
     let rotation = test.add_file("keys.yaml", "{kind: SealedSecret, metadata: {name: keys}, spec: {a: b}}");
     test.set("brief", "rude");
     test.cluster.edit("helm", &key(Kind::CONFIG_MAP, "prompt"), |live| live.set(&["data", "PROMPT"], "rude")).unwrap();
     test.run_for(60);
     assert_left_to_person(&test, rotation.short());
+    assert_left_to_person(&test, value.short());
     assert!(!test.message().contains(staging.short()), "{}", test.message());
 }
 

@@ -148,7 +148,8 @@ fn the_fixture_for_later_releases_has_the_records_about_images_stable_and_other_
         .chain([super::acceptance::with_each_record(), super::waits::with_each_record()])
         .chain(super::current_problem::with_each_record())
         .chain(super::release_check::with_each_record())
-        .chain(super::stuck::with_each_record());
+        .chain(super::stuck::with_each_record())
+        .chain([super::explanations::with_passed_measurement()]);
     for test in of_tools.into_iter().chain(super::pins::with_each_record()).chain([confirmed]).chain(of_failures) {
         let live = test.live(Kind::AGENT_ROLLOUT, "agent").unwrap();
         states.push(serde_saphyr::to_string(&json!({"kind": "AgentRollout", "status": live.at("/status")})).unwrap());

@@ -184,9 +184,17 @@ fn with_crashing_copy(metadata: &Value) -> (AppTest, CommitSha) {
 #[test]
 fn a_workload_that_only_shares_the_image_fails_no_rollout_and_can_opt_out_of_the_check() {
     for metadata in [json!({}), json!({"annotations": {"meta.helm.sh/release-name": "staging"}})] {
-        let (app, commit) = with_crashing_copy(&metadata);
-        assert_eq!((app.tip(), app.test.pods_of("agent-stable").as_str()), (commit, "1 bot:2.0 brief"));
+        let (mut app, commit) = with_crashing_copy(&metadata);
+        assert_eq!((&app.tip(), app.test.pods_of("agent-stable").as_str()), (&commit, "1 bot:2.0 brief"));
         app.assert(Degraded, "False", "serin.dev/skip-release-check");
+        assert!(!app.test.message().contains("it has changed Deployment/debug"), "{}", app.test.message());
+
+        let opt_out =
+            |live: &mut Object| live.set(&["metadata", "annotations", "serin.dev/skip-release-check"], "true");
+        app.test.cluster.edit("kubectl", &key(Kind::DEPLOYMENT, "debug"), opt_out).unwrap();
+        app.test.run_for(60);
+        app.assert(Healthy, "True", "");
+        app.test.assert_result(&commit, "Live(");
     }
     let (app, commit) = with_crashing_copy(&json!({"annotations": {"serin.dev/skip-release-check": "true"}}));
     assert_eq!(app.tip(), commit);
@@ -203,4 +211,14 @@ fn a_worker_of_another_release_gets_the_commit_reverted_that_has_changed_it() {
     app.test.cluster.edit("helm", &key(Kind::DEPLOYMENT, "worker"), detach).unwrap();
     app.test.run_for(360);
     assert_eq!(app.test.in_git(APP), good, "{}", app.test.message());
+}
+
+#[test]
+fn a_good_tag_stays_if_another_commit_can_have_broken_the_worker() {
+    let mut app = AppTest::followed();
+    app.test.add_pod_fault("worker", json!({"failure": "crash", "failsAfter": 1}));
+    let bad = app.commit("app/queue.yaml", "{kind: ConfigMap, metadata: {name: queue}, data: {NAME: none}}");
+    let good = app.release("1.0", "2.0", 360);
+    assert_eq!(app.tip(), good);
+    assert!(app.test.message().contains(&format!("may also be commit {}", bad.short())), "{}", app.test.message());
 }

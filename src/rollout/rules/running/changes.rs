@@ -50,6 +50,11 @@ pub(super) fn observe(agent: &AgentContext<'_>, app: &AppWorkloads, state: &Roll
         check.edited_tests = None;
         check.evidence.is_rollout_outdated |= state.active.as_ref().is_some_and(has_begun_tests);
     }
+    // Without a workload that has left or opted out, the same commits get a new verdict.
+    let has_lost_sibling = check.changed_siblings().iter().any(|name| !release.siblings.contains_key(*name));
+    if has_lost_sibling && check.evidence.suspects.first() == state.presumed_commit() {
+        check.evidence.suspects.clear();
+    }
     check.release = release;
 
     // A rollout reads edited tests by itself. For a rejected version, they are a change too.

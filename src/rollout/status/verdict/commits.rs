@@ -90,7 +90,7 @@ fn with_problems(
         }
     }
     match state.release_check().filter(|check| check.evidence.suspects.contains(&change.commit)) {
-        Some(check) => CommitProgress::Failed { message: release_check::of_suspect(check) },
+        Some(check) => CommitProgress::Failed { message: release_check::of_suspect(agent, check) },
         None => of_release(agent, state, record, change),
     }
 }
