@@ -184,7 +184,7 @@ impl<'a> RivalRules<'a> {
 }
 
 impl BlamedCause {
-    /// Whether the revert is known to restore the image and the ConfigMaps of the last good version.
+    /// Whether the revert is known to restore the good version's image and ConfigMaps.
     pub(crate) fn restores_version(&self, app: &FailedApp) -> bool {
         self.rivals.is_empty() && (self.guilty.is_inferred || app.change.has_subject_from(&self.guilty.evidence))
     }

@@ -9,8 +9,27 @@ use crate::object::fields::changed_leaves;
 use crate::text::names_prompt;
 
 /// What has one of these words in its path serves models or hosts to others.
-const SERVER_WORDS: &str = "gateway inference ingress kserve kubeai litellm llm model models nim ollama proxy router \
-                            server serving sglang tgi triton vllm";
+const SERVER_WORDS: [&str; 19] = [
+    "gateway",
+    "inference",
+    "ingress",
+    "kserve",
+    "kubeai",
+    "litellm",
+    "llm",
+    "model",
+    "models",
+    "nim",
+    "ollama",
+    "proxy",
+    "router",
+    "server",
+    "serving",
+    "sglang",
+    "tgi",
+    "triton",
+    "vllm",
+];
 
 /// A key with one of these words gives something its name.
 const DEFINING_WORDS: [&str; 3] = ["alias", "host", "name"];
@@ -61,7 +80,7 @@ fn within_files(edit: CommitEdit) -> Vec<CommitEdit> {
 /// Whether an `edit` only switches another user of a name, as the `own` edit does.
 fn is_use(edit: &CommitEdit, own: &CommitEdit, hosts: &BTreeSet<String>) -> bool {
     let is_server = |word: &String| {
-        SERVER_WORDS.split(' ').chain(hosts.iter().flat_map(|host| host.split('-'))).any(|known| known == word)
+        SERVER_WORDS.into_iter().chain(hosts.iter().flat_map(|host| host.split('-'))).any(|known| known == word)
     };
     if path_words(edit).difference(&path_words(own)).any(is_server) {
         return false;

@@ -66,6 +66,9 @@ const PLACES: &[&str] = &[
 
 /// How the other strings in these places begin. None of them is shown as a message of its own.
 const OTHER_TEXTS: &[&str] = &[
+    // A part of "the cause may also be", and one of the subject of a revert.
+    "an edit of ...",
+    "its files without ...",
     "An earlier release has passed",
     "Not reverted: ",
     "This undoes changes",
