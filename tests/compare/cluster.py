@@ -150,7 +150,11 @@ class Story:
 
     def is_reverted(self, agent: Object) -> bool:
         subjects = git(self.setup, self.origin, "log", "--format=%s", "main")
-        return f"roll back {agent['metadata']['namespace']}/" in subjects and has_no_rollout(agent)
+        is_pushed = f"roll back {agent['metadata']['namespace']}/" in subjects
+        # The status follows the push.
+        conditions = agent.get("status", {}).get("conditions", [])
+        is_reverting = any(condition["reason"] == "Reverting" for condition in conditions)
+        return is_pushed and not is_reverting and has_no_rollout(agent)
 
     def record(self, stage: str, is_reached: Callable[[Object], bool]) -> None:
         """Waits until all agents have reached a stage and nothing changes anymore, and stores the facts."""
