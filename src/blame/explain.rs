@@ -195,8 +195,8 @@ impl Rivals {
         self.commits.is_empty() && self.files.is_empty() && self.foreign.is_empty() && !self.is_unread
     }
 
-    /// Why a person has to decide about the revert of the blamed commits.
-    pub(crate) fn doubt(&self) -> Option<String> {
+    /// Why a person has to decide about the revert of the `blamed` commits.
+    pub(crate) fn doubt(&self, blamed: &[CommitSha]) -> Option<String> {
         let mut causes = Vec::new();
         match (self.commits.is_empty(), self.files.is_empty()) {
             (true, true) => {}
@@ -210,7 +210,11 @@ impl Rivals {
         if self.is_unread {
             causes.push("one of too many changes outside of `revertPaths` to compare".to_owned());
         }
-        (!causes.is_empty()).then(|| format!("the cause may also be {}, so check that first", causes.join(", or ")))
+        if causes.is_empty() {
+            return None;
+        }
+        let causes = causes.join(", or ");
+        Some(format!("the cause may also be {causes}, so check that before you revert {}", names(blamed)))
     }
 
     /// The message for a person if Serin blames none of its `own` suspects in `revertPaths`.

@@ -46,7 +46,7 @@ fn blame(history: &PathHistory, app: &FailedApp) -> Result<GuiltyCommits, String
     let finding = history.blame(&app.change, &inputs);
     let rules = RivalRules::new(app, &inputs, finding.as_ref().ok());
     let cause = rules.judge(finding, history, &OutsideChanges::default()).map_err(|suspects| suspects.message)?;
-    cause.rivals.doubt().map_or(Ok(cause.guilty), Err)
+    cause.rivals.doubt(&cause.guilty.commits).map_or(Ok(cause.guilty), Err)
 }
 
 fn objects(manifests: &str) -> Vec<Object> {
