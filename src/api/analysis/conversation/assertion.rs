@@ -13,6 +13,7 @@ use super::pattern::{Dialect, Pattern, is_space};
 use super::trajectory::Trajectory;
 use super::variables::{TestVariables, within_limit};
 use crate::api::analysis::verdict::rounded;
+use crate::object::short_hash;
 use crate::spelling::did_you_mean;
 use crate::text::{one_line, shorten};
 
@@ -59,6 +60,8 @@ pub(crate) struct Assertion {
     pub(super) weight: f64,
     /// Its `type`, for errors that only show with the protocol.
     place: TestsError,
+    /// A digest of its entry.
+    entry: String,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -161,7 +164,13 @@ impl Assertion {
             weight,
             name,
             place: written.error(""),
+            entry: short_hash(field.value.to_string().as_bytes()),
         })
+    }
+
+    /// Changes with its entry, and with the variables in it.
+    pub(super) fn as_written(&self) -> String {
+        format!("{} {}", self.entry, self.value())
     }
 
     /// What the judge has to check. `None`: no judge is needed.

@@ -1,6 +1,6 @@
 //! A test case and its turns.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::assertion::{Assertion, Grade};
 use super::field::TestsError;
@@ -76,6 +76,16 @@ impl TestCase {
     pub(crate) fn id(&self) -> String {
         let messages = Vec::from_iter(self.turns.iter().map(|turn| turn.message.as_str()));
         short_hash(format!("{}\n{}", self.name, messages.join("\n")).as_bytes())
+    }
+
+    /// Changes with each edit that can change its result. The state stores it, so it depends only
+    /// on what the author has written.
+    pub(crate) fn digest(&self) -> String {
+        let written = |turn: &TestTurn| {
+            let assertions = Vec::from_iter(turn.assertions.iter().map(Assertion::as_written));
+            json!([turn.message, turn.request, turn.threshold, assertions])
+        };
+        short_hash(Value::from_iter(self.turns.iter().map(written)).to_string().as_bytes())
     }
 
     /// Lets any answer pass, unless the case is required.

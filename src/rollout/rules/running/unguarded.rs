@@ -8,7 +8,6 @@ use crate::api::analysis::Metric;
 use crate::api::analysis::confirm::CaseFinding;
 use crate::api::analysis::conversation::TestCase;
 use crate::manifest::read_cases;
-use crate::object::short_hash;
 use crate::rollout::facts::Fact;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::measurement::ConversationRequest;
@@ -48,7 +47,7 @@ pub(super) fn update(agent: &AgentContext<'_>, next: &mut Transition, checked: O
     for metric in tests.metrics(CheckCause::Release) {
         for case in excusable_cases(agent, metric) {
             let name = without_controls(&case.name);
-            let digest = short_hash(format!("{:?}", case.turns).as_bytes());
+            let digest = case.digest();
             let found = evidence.iter().rev().find_map(|evidence| evidence.fails(metric, &case));
             if found.unwrap_or(before.get(&name) == Some(&digest)) {
                 cases.insert(name, digest);
