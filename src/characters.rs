@@ -88,9 +88,36 @@ pub(crate) fn plain(text: &str) -> Cow<'_, str> {
     if text.is_ascii() { Cow::Borrowed(text) } else { text.chars().filter_map(plain_char).collect() }
 }
 
+/// Writes invisible characters and unusual spaces as in `5<U+202F>days`. Joiners, direction marks
+/// and wide spaces are normal in other scripts and in emoji, so they show only between ASCII words.
+pub(crate) fn with_visible_blanks(text: &str) -> String {
+    let characters = Vec::from_iter(text.chars());
+    let is_word = |index: Option<usize>| characters.get(index?).map(char::is_ascii_alphanumeric);
+    let shown = |(index, character): (usize, &char)| {
+        let is_normal_elsewhere = matches!(
+            character,
+            '\u{3000}' | '\u{200c}'..='\u{200f}' | '\u{61c}' | '\u{180e}' | '\u{fe00}'..='\u{fe0f}'
+        );
+        let is_between_words = is_word(index.checked_sub(1)) == Some(true) && is_word(Some(index + 1)) == Some(true);
+        if LookAlike::of(*character).is_some_and(LookAlike::is_blank) && (!is_normal_elsewhere || is_between_words) {
+            format!("<U+{:04X}>", u32::from(*character))
+        } else {
+            character.to_string()
+        }
+    };
+    characters.iter().enumerate().map(shown).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn blanks_become_visible_unless_a_script_needs_them() {
+        assert_eq!(with_visible_blanks("5\u{202f}days\u{200b}, a\u{200d}b"), "5<U+202F>days<U+200B>, a<U+200D>b");
+        let normal = "می\u{200c}خواهم 1\u{fe0f}\u{20e3} はい\u{3000}どうぞ";
+        assert_eq!(with_visible_blanks(normal), normal);
+    }
 
     #[test]
     fn a_text_becomes_what_it_looks_like() {

@@ -51,6 +51,41 @@ pub(super) struct HttpResponse {
     pub(super) body: Vec<u8>,
 }
 
+/// Why a request has no response, with the message for people.
+pub(super) enum SendFault {
+    NoConnection(String),
+    /// The connection has ended early, or the server is busy with other requests.
+    Interrupted(String),
+    TimedOut(String),
+    Other(String),
+}
+
+impl SendFault {
+    fn of(error: &reqwest::Error) -> Self {
+        if error.is_connect() {
+            Self::NoConnection(cause(error))
+        } else if error.is_request() || error.is_body() || error.is_decode() {
+            Self::Interrupted(cause(error))
+        } else {
+            Self::Other(cause(error))
+        }
+    }
+
+    fn at(mut self, server: &str) -> Self {
+        let (Self::NoConnection(why) | Self::Interrupted(why) | Self::TimedOut(why) | Self::Other(why)) = &mut self;
+        *why = format!("request to {server} failed: {why}");
+        self
+    }
+}
+
+impl From<SendFault> for String {
+    fn from(fault: SendFault) -> Self {
+        use SendFault::{Interrupted, NoConnection, Other, TimedOut};
+        let (NoConnection(why) | Interrupted(why) | TimedOut(why) | Other(why)) = fault;
+        why
+    }
+}
+
 impl HttpClient {
     pub(super) fn new(metadata_services: MetadataServices) -> Self {
         Self {
@@ -70,12 +105,24 @@ impl HttpClient {
         limit: Duration,
         request: impl FnOnce(&Client) -> RequestBuilder + Send,
     ) -> Result<HttpResponse, String> {
+        Ok(self.try_send(url, credentials, limit, request).await?)
+    }
+
+    /// The same, for a caller that repeats some faults.
+    pub(super) async fn try_send(
+        &self,
+        url: &Url,
+        credentials: Option<&Credentials>,
+        limit: Duration,
+        request: impl FnOnce(&Client) -> RequestBuilder + Send,
+    ) -> Result<HttpResponse, SendFault> {
         let server = url.origin().ascii_serialization();
-        let fail = |why| format!("request to {server} failed: {why}");
+        let fail = |why| SendFault::Other(why).at(&server);
         self.metadata_services.check(url).map_err(fail)?;
         let own = credentials.filter(|credentials| credentials.server == server);
         let place = timeout(MAX_WAIT, self.place(&server)).await;
-        let _place = place.map_err(|_| fail("earlier requests have no answer yet".to_owned()))?;
+        let _place =
+            place.map_err(|_| SendFault::Interrupted("earlier requests have no answer yet".to_owned()).at(&server))?;
         let client = self.connect(url, own).map_err(fail)?;
         let mut request = request(&client);
         if let Some(credentials) = own {
@@ -83,7 +130,8 @@ impl HttpClient {
         }
         // The time of waiting for a place does not count.
         let response = timeout(limit, exchange(request)).await;
-        let mut response = response.unwrap_or_else(|_| Err(format!("timed out after {limit:?}"))).map_err(fail)?;
+        let response = response.unwrap_or_else(|_| Err(SendFault::TimedOut(format!("timed out after {limit:?}"))));
+        let mut response = response.map_err(|fault| fault.at(&server))?;
         if credentials.is_some() && own.is_none() && matches!(response.status.as_u16(), 401 | 403) {
             response.advice = "; the credentials are for another address";
         }
@@ -141,18 +189,22 @@ impl HttpResponse {
 }
 
 /// Sends a request, and reads the response.
-async fn exchange(request: RequestBuilder) -> Result<HttpResponse, String> {
-    read(request.send().await.map_err(|error| cause(&error))?).await
+async fn exchange(request: RequestBuilder) -> Result<HttpResponse, SendFault> {
+    try_read(request.send().await.map_err(|error| SendFault::of(&error))?).await
 }
 
 /// Reads a response to its end.
 pub(super) async fn read(response: Response) -> Result<HttpResponse, String> {
+    Ok(try_read(response).await?)
+}
+
+async fn try_read(response: Response) -> Result<HttpResponse, SendFault> {
     let content_type = response.headers().get(CONTENT_TYPE).and_then(|kind| kind.to_str().ok());
     let (status, content_type) = (response.status(), content_type.unwrap_or("unknown").to_owned());
     let retry_after = http::retry_after(response.headers(), None);
-    let body = http::read_body(response, MAX_BODY).await.map_err(|error| cause(&error))?;
+    let body = http::read_body(response, MAX_BODY).await.map_err(|error| SendFault::of(&error))?;
     if body.len() > MAX_BODY && status.is_success() {
-        return Err("the response is larger than 1 MiB".to_owned());
+        return Err(SendFault::Other("the response is larger than 1 MiB".to_owned()));
     }
     Ok(HttpResponse { status, retry_after, advice: "", content_type, body })
 }

@@ -97,6 +97,12 @@ impl Credentials {
         }
     }
 
+    /// For the server of a `url`, which may have private certificate `authorities` in PEM.
+    pub(super) fn for_server(url: &Url, authorities: Option<&str>) -> Result<Self, String> {
+        let tls = authorities.map(trusting).transpose()?;
+        Ok(Self { server: url.origin().ascii_serialization(), tls, ..Self::none() })
+    }
+
     /// Reads the keys for an agent, without checking which agent they are for.
     pub(crate) fn of_agent(secret: &Object) -> Result<Self, String> {
         let mut credentials = Self::read_login(secret, String::new())?;
@@ -177,10 +183,7 @@ impl Credentials {
             credentials.add(name, header, &value)?;
             credentials.secrets.push(value);
         }
-        if let Some(authorities) = field(secret, "ca.crt")? {
-            let tls = tls::config(Some(authorities.as_bytes()));
-            credentials.tls = Some(tls.map_err(|_| "ca.crt must have certificates in PEM format")?);
-        }
+        credentials.tls = field(secret, "ca.crt")?.as_deref().map(trusting).transpose()?;
         Ok(credentials)
     }
 
@@ -211,6 +214,10 @@ impl fmt::Debug for Credentials {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Credentials").finish_non_exhaustive()
     }
+}
+
+fn trusting(authorities: &str) -> Result<ClientConfig, String> {
+    tls::config(Some(authorities.as_bytes())).map_err(|_| "ca.crt must have certificates in PEM format".to_owned())
 }
 
 fn invalid(secret: &Object, why: &str) -> String {

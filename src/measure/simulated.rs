@@ -13,7 +13,9 @@ use crate::api::analysis::verdict::Samples;
 use crate::api::analysis::verdict::comparison::PairCounts;
 use crate::ids::MetricValue;
 use crate::measure::access::credentials;
-use crate::measure::conversation::{CaseScript, ConversationParties, RequestCounts, Respondent, stable_check};
+use crate::measure::conversation::{
+    CaseScript, ConversationParties, ErrorBursts, RequestCounts, Respondent, stable_check,
+};
 use crate::measure::source::{MeasurementAttempt, MetricSource, into_attempt};
 use crate::measure::{FailedAnswers, MeasurementAccess, Observation, Places};
 use crate::rollout::input::measurement::{
@@ -97,7 +99,9 @@ impl SimulatedMetrics {
             (MeasuredQuantity::Conversations(cases), Some(answers)) => {
                 let [candidate, stable] =
                     [AgentSide::Candidate, AgentSide::Stable].map(|side| ScriptedAgent(answers.clone(), side));
-                let parties = ConversationParties { candidate: &candidate, stable: &stable, judge: None };
+                // A script has no outages, and its conversations take no time.
+                let bursts = ErrorBursts::Counted;
+                let parties = ConversationParties { candidate: &candidate, stable: &stable, judge: None, bursts };
                 let limits = (&Places::new(1), FailedAnswers::Quoted);
                 return parties.converse(&request.target, cases, access.finished(), limits).await;
             }

@@ -42,7 +42,7 @@ pub(crate) enum CaseFinding {
     Broken,
     /// The candidate has missed its only try, or keeps failing without a stable version.
     Failed,
-    /// Neither version has answered its only try, so a person decides.
+    /// An error has left it untested, and it must not be repeated. A person decides.
     Unanswered,
     FailingOnBoth,
     /// It needs more tries.
@@ -186,6 +186,11 @@ impl PairedTries {
     pub(crate) fn needs_more(&self) -> bool {
         let lead = self.differences.losses.saturating_sub(self.differences.wins);
         lead > 0 && self.counts.stable.passed < (lead + LUCKY_PASSES) * PASSES_PER_MISS
+    }
+
+    /// Whether these tries are too few to clear a candidate, even if it has missed none.
+    pub(crate) fn are_few(&self) -> bool {
+        self.counts.stable.tries < LUCKY_PASSES * PASSES_PER_MISS
     }
 
     /// The counts, if the candidate misses significantly more of these tries.

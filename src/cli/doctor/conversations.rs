@@ -128,6 +128,7 @@ async fn examine(
         stable_prompt: None,
         condition: None,
         is_paired: false,
+        has_users: true,
         is_stable_optional: false,
         purpose: ConversationPurpose::Candidate,
         agent: agent.clone(),

@@ -73,6 +73,8 @@ pub(super) struct AttemptReport {
     pub(super) seconds: f64,
     #[serde(skip)]
     lacks_end: bool,
+    #[serde(skip)]
+    replies: Vec<TranscriptReply>,
 }
 
 impl AttemptReport {
@@ -94,21 +96,18 @@ impl AttemptReport {
             } else {
                 Vec::new()
             },
+            replies: answers.iter().map(TranscriptReply::from).collect(),
             answers: answers.into_iter().map(|answer| answer.text).collect(),
         }
     }
 
     fn transcript(&self) -> VersionTranscript {
-        let reply = |(turn, text): (usize, &String)| TranscriptReply {
-            text: text.clone(),
-            tool_calls: self.tool_calls.get(turn).into_iter().flatten().map(ToolCall::to_string).collect(),
-        };
         VersionTranscript {
             failure: self.failure.clone(),
             // Too many refusals fail a case in no particular turn.
             turn: self.turn.or((self.result == EvalResult::Failed).then_some(1)),
             judge: self.judge.clone(),
-            replies: self.answers.iter().enumerate().map(reply).collect(),
+            replies: self.replies.clone(),
         }
     }
 

@@ -17,10 +17,11 @@ use crate::cli::output::print_note;
 use crate::clock::{Clock as _, SystemClock};
 use crate::ids::RolloutId;
 use crate::measure::conversation::{
-    AgentEndpoint, CaseObserver, CaseResult, CaseRunner, ConfirmedRun, Respondent, ServerWait, WatchedVersion,
+    AgentEndpoint, CaseObserver, CaseResult, CaseRunner, ConfirmError, ConfirmedRun, ErrorBursts, OUTAGE_WAIT,
+    Respondent, ServerWait, WatchedVersion, shortened_in_tests,
 };
 use crate::measure::source::into_attempt;
-use crate::measure::{FailedAnswers, FinishedConversations, Observation};
+use crate::measure::{FailedAnswers, FinishedConversations, Observation, Places};
 use crate::rollout::input::measurement::{Measurement, MeasurementTarget};
 
 /// How many seconds an agent that has crashed gets to listen again.
@@ -32,6 +33,8 @@ pub(super) struct ConfirmedEval<'a> {
     pub(super) baseline: Option<&'a AgentEndpoint>,
     pub(super) tests: &'a MetricTests,
     pub(super) progress: &'a ProgressBar,
+    /// Set if other metrics run at the same time.
+    pub(super) places: Option<&'a Places>,
 }
 
 /// A case that has run.
@@ -66,7 +69,8 @@ impl ConfirmedEval<'_> {
         MetricReport::new(&metric, cases, pairwise).judged_as_in_rollout(&metric, &measurement)
     }
 
-    /// Tries again only while a server restarts. A person retries after any other error.
+    /// Tries again only after a burst of errors, or while a server restarts.
+    /// A person retries after any other error.
     async fn measure(
         &self,
         metric: &Metric,
@@ -90,11 +94,17 @@ impl ConfirmedEval<'_> {
                 verdict: metric.verdict.as_ref(),
                 is_stable_optional: false,
                 answers: FailedAnswers::Quoted,
-                places: None,
+                bursts: ErrorBursts::WaitedOut,
+                places: self.places.map(|places| (places, "eval")),
                 finished,
                 observer: Some(observer),
             };
             let observed = run.measure().await;
+            if let Err(ConfirmError::Burst(why)) = &observed {
+                self.progress.suspend(|| print_note(&format!("waiting: {why}")));
+                sleep(shortened_in_tests(OUTAGE_WAIT)).await;
+                continue;
+            }
             let is_lost = candidate.has_lost_answer() || baseline.as_ref().is_some_and(WatchedVersion::has_lost_answer);
             if !is_lost || !listeners.has_crash() || waited == RESTART_SECONDS {
                 return observed.map_err(|error| error.to_string());
@@ -124,7 +134,7 @@ impl ConfirmedEval<'_> {
         }
         if is_shown {
             // The judge compares only the first try.
-            report.pairwise = known.report.pairwise.take();
+            report.pairwise = report.pairwise.or(known.report.pairwise.take());
             known.report = report;
         }
     }

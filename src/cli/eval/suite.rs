@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
 
-use futures::{StreamExt as _, stream};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 use indicatif::{ProgressBar, ProgressStyle};
 
 use super::EvalArgs;
@@ -12,6 +13,7 @@ use super::confirmed::ConfirmedEval;
 use super::pairwise::PairwiseReport;
 use super::report::{EvalReport, MetricReport};
 use super::template::{FoundTests, MetricTests};
+use crate::api::analysis::conversation::DEFAULT_CONCURRENCY;
 use crate::cli::common::connect::cluster_failure;
 use crate::cli::common::conversations::{CREDENTIALS_HINT, CredentialVariables, JUDGE_KEY, invalid, secret};
 use crate::cli::exit::{ExitStatus, Failure, not_found, usage};
@@ -22,10 +24,10 @@ use crate::cluster::api_server::ApiServer;
 use crate::ids::AgentKey;
 use crate::measure::conversation::AgentAddress;
 use crate::measure::conversation::{
-    AgentLogin, CaseLog, CaseRounds, CaseRunner, Comparison, Judge, MissingEvidence, PairwiseTask, Respondent, TryKind,
-    judge_key, refusal_warning,
+    AgentLogin, CaseLog, CaseRounds, CaseRunner, Comparison, Judge, JudgeSecret, MissingEvidence, PairwiseTask,
+    Respondent, TryKind, refusal_warning,
 };
-use crate::measure::{Credentials, HttpMetricSource, MetadataServices};
+use crate::measure::{Credentials, HttpMetricSource, MetadataServices, Places};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::workload::credential_secret;
 
@@ -54,12 +56,7 @@ impl EvalSecrets<'_> {
         credentials.with_headers(headers).map_err(|why| invalid("--header", &why))
     }
 
-    async fn of_judge(
-        &self,
-        args: &EvalArgs,
-        agent: &AgentKey,
-        tests: &MetricTests,
-    ) -> Result<Option<String>, Failure> {
+    async fn of_judge(&self, args: &EvalArgs, agent: &AgentKey, tests: &MetricTests) -> Result<JudgeSecret, Failure> {
         let key = secret((self.variable)(JUDGE_KEY));
         // The key of a Provider is only for its own URL.
         if key.is_none()
@@ -70,9 +67,9 @@ impl EvalSecrets<'_> {
             let secret = read_secret(cluster, agent, &wanted.name)
                 .await
                 .map_err(|failure| failure.hint(&format!("set {JUDGE_KEY}")))?;
-            return judge_key(provider, &secret).map(Some).map_err(usage);
+            return JudgeSecret::read(provider, &secret).map_err(usage);
         }
-        Ok(key)
+        Ok(JudgeSecret::of_key(key))
     }
 }
 
@@ -93,7 +90,16 @@ pub(super) struct Suite {
 struct PreparedMetric {
     tests: MetricTests,
     login: Arc<AgentLogin>,
-    judge_key: Option<String>,
+    judge_secret: JudgeSecret,
+}
+
+/// What the metrics of one run share.
+#[derive(Clone, Copy)]
+struct SuiteRun<'a> {
+    agent: &'a AgentAddress,
+    baseline: Option<&'a AgentAddress>,
+    progress: &'a ProgressBar,
+    places: Option<&'a Places>,
 }
 
 impl Suite {
@@ -109,8 +115,8 @@ impl Suite {
             let credentials = Arc::new(secrets.of_agent(args, &found.agent, &tests).await?);
             let login = AgentLogin::new(&source, credentials, tests.query.login.as_deref());
             let login = login.map_err(|why| usage(why).hint(CREDENTIALS_HINT))?;
-            let judge_key = secrets.of_judge(args, &found.agent, &tests).await?;
-            metrics.push(PreparedMetric { tests, login, judge_key });
+            let judge_secret = secrets.of_judge(args, &found.agent, &tests).await?;
+            metrics.push(PreparedMetric { tests, login, judge_secret });
         }
         Ok(Self { template: found.template, agent: found.agent, metrics, source, stable_prompt })
     }
@@ -124,52 +130,67 @@ impl Suite {
             ProgressStyle::with_template("running conversations {wide_bar} {pos}/{len}").expect("a valid template");
         let progress =
             ProgressBar::new(self.metrics.iter().map(|metric| metric.tests.cases.len() as u64).sum()).with_style(style);
-        let stable_prompt = self.stable_prompt.as_deref();
-        let mut report = EvalReport { template: self.template.clone(), metrics: Vec::new() };
-        for PreparedMetric { tests, login, judge_key } in &self.metrics {
-            let endpoint = |address: &AgentAddress| {
-                address.logged_out().endpoint(&tests.query, tests.pricing, &self.agent.name, login).map_err(usage)
-            };
-            let candidate = endpoint(agent)?;
-            let baseline = baseline.map(endpoint).transpose()?;
-            let judge = tests.judge.clone().map(|model| Judge::new(&self.source, model, judge_key.as_deref()));
-            let judge = judge.transpose().map_err(usage)?;
-            let runner = CaseRunner {
-                kind: TryKind::Only,
-                candidate: &candidate,
-                stable: baseline.as_ref().map(|baseline| baseline as &dyn Respondent),
-                judge: judge.as_ref(),
-                comparison: match &tests.query.pairwise {
-                    Some(settings) if baseline.is_some() => Comparison::Pairwise(PairwiseTask {
-                        settings,
-                        stable_prompt,
-                        condition: Some(&tests.metric.condition),
-                    }),
-                    _ => Comparison::OfAll,
-                },
-            };
-            if tests.query.is_pairwise() && baseline.is_none() {
-                print_note("note: without --baseline-url, `pairwise` compares nothing");
-            } else if tests.query.includes_prompt() && stable_prompt.is_none() {
-                print_note("note: `includePrompt` needs --prompt FILE outside a rollout");
-            }
-            if tests.metric.comparison().is_some() && !(tests.query.confirms() && baseline.is_some()) {
-                print_note("note: outside a rollout, `compareWithStable` needs `confirm: true` and a baseline");
-            }
-            if tests.query.confirms() {
-                let baseline = baseline.as_ref();
-                let eval = ConfirmedEval { runner, candidate: &candidate, baseline, tests, progress: &progress };
-                report.metrics.push(eval.run().await);
-                continue;
-            }
-            let log = CaseLog::default();
-            for warning in runner.prepare(&log).await.map_err(|why| Failure::message(ExitStatus::Unavailable, why))? {
-                warn(&progress, &warning);
-            }
-            report.metrics.push(run_cases(&runner, tests, &log, &progress).await);
-        }
+        let places = self.shared_places();
+        let run = SuiteRun { agent, baseline, progress: &progress, places: places.as_ref() };
+        let at_once = if places.is_some() { self.metrics.len() } else { 1 };
+        let reports = stream::iter(&self.metrics).map(|metric| self.run_metric(metric, run));
+        let metrics = reports.buffered(at_once).try_collect().await?;
         progress.finish_and_clear();
-        Ok(report)
+        Ok(EvalReport { template: self.template.clone(), metrics })
+    }
+
+    /// One metric seldom fills a high `concurrency`, because its rounds wait for their slowest
+    /// case. So such metrics run at the same time, and stay within that limit together.
+    fn shared_places(&self) -> Option<Places> {
+        let mut queries = self.metrics.iter().map(|metric| &metric.tests.query);
+        let limit = queries.clone().next()?.concurrency;
+        let are_alike = queries.all(|query| query.confirms() && query.concurrency == limit);
+        (are_alike && limit > DEFAULT_CONCURRENCY).then(|| Places::new(limit as usize))
+    }
+
+    async fn run_metric(&self, metric: &PreparedMetric, run: SuiteRun<'_>) -> Result<MetricReport, Failure> {
+        let PreparedMetric { tests, login, judge_secret } = metric;
+        let SuiteRun { agent, baseline, progress, places } = run;
+        let stable_prompt = self.stable_prompt.as_deref();
+        let endpoint = |address: &AgentAddress| {
+            address.logged_out().endpoint(&tests.query, tests.pricing, &self.agent.name, login).map_err(usage)
+        };
+        let candidate = endpoint(agent)?;
+        let baseline = baseline.map(endpoint).transpose()?;
+        let judge = tests.judge.clone().map(|model| Judge::new(&self.source, model, judge_secret));
+        let judge = judge.transpose().map_err(usage)?;
+        let runner = CaseRunner {
+            kind: TryKind::Only,
+            candidate: &candidate,
+            stable: baseline.as_ref().map(|baseline| baseline as &dyn Respondent),
+            judge: judge.as_ref(),
+            comparison: match &tests.query.pairwise {
+                Some(settings) if baseline.is_some() => Comparison::Pairwise(PairwiseTask {
+                    settings,
+                    stable_prompt,
+                    condition: Some(&tests.metric.condition),
+                }),
+                _ => Comparison::OfAll,
+            },
+        };
+        if tests.query.is_pairwise() && baseline.is_none() {
+            print_note("note: without --baseline-url, `pairwise` compares nothing");
+        } else if tests.query.includes_prompt() && stable_prompt.is_none() {
+            print_note("note: `includePrompt` needs --prompt FILE outside a rollout");
+        }
+        if tests.metric.comparison().is_some() && !(tests.query.confirms() && baseline.is_some()) {
+            print_note("note: outside a rollout, `compareWithStable` needs `confirm: true` and a baseline");
+        }
+        if tests.query.confirms() {
+            let baseline = baseline.as_ref();
+            let eval = ConfirmedEval { runner, candidate: &candidate, baseline, tests, progress, places };
+            return Ok(eval.run().await);
+        }
+        let log = CaseLog::default();
+        for warning in runner.prepare(&log).await.map_err(|why| Failure::message(ExitStatus::Unavailable, why))? {
+            warn(progress, &warning);
+        }
+        Ok(run_cases(&runner, tests, &log, progress).await)
     }
 }
 
@@ -226,7 +247,11 @@ async fn run_cases(
 
 /// How the IDs of the conversations begin.
 pub(super) fn run_id() -> String {
-    format!("eval-{}", SystemClock.now().as_millisecond())
+    // Metrics can start in the same millisecond, and must not share their sessions.
+    static LAST: AtomicI64 = AtomicI64::new(0);
+    let now = SystemClock.now().as_millisecond();
+    LAST.fetch_max(now, Ordering::Relaxed);
+    format!("eval-{}", LAST.fetch_add(1, Ordering::Relaxed))
 }
 
 pub(super) fn show_progress(progress: &ProgressBar, case: &CaseReport) {

@@ -148,9 +148,9 @@ fn known_protocol(rollout: &Rollout, namespace: &str, objects: &[Arc<Object>]) -
 }
 
 fn answers_template(quality_gate: &QualityGate, protocol: Option<Value>) -> Option<Object> {
-    let mut conversation = protocol.unwrap_or_default();
-    let rules = quality_gate.rules_metric(&conversation);
-    json_patch::merge(&mut conversation, &quality_gate.tests()?);
+    let protocol = protocol.unwrap_or_default();
+    let rules = quality_gate.rules_metric(&protocol);
+    let mut conversation = quality_gate.conversation(&protocol)?;
     conversation["confirm"] = true.into();
     let mut metric = json!({
         "name": "answers", "interval": "1m", "successCondition": quality_gate.condition(),

@@ -7,12 +7,12 @@ use futures::{StreamExt as _, future, stream};
 use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
 
-use super::confirm::{ConfirmError, ConfirmedRun, EarlierFailures, TryLedger};
+use super::confirm::{ConfirmError, ConfirmedRun, EarlierFailures, ErrorBursts, LoadLimit, OUTAGE_WAIT, TryLedger};
 use super::pair_evidence::check_refusals;
 use super::transcripts::MissedCases;
 use super::{
     CaseLog, CaseRounds, CaseRunner, FailedAnswers, HOTFIX_HINT, JudgedPair, MISSES_IF_DOWN, MissingEvidence,
-    refusal_warning, without_shared_errors,
+    refusal_warning, shortened_in_tests, without_shared_errors,
 };
 use crate::api::analysis::conversation::TestCase;
 use crate::api::analysis::conversation::support::NO_TOKENS;
@@ -42,6 +42,7 @@ pub struct FinishedConversations {
     cases: Mutex<BTreeMap<usize, FinishedCase>>,
     /// With `confirm`, this takes the place of `cases`.
     pub(crate) tries: Mutex<TryLedger>,
+    pub(super) load: Mutex<LoadLimit>,
     pub(crate) log: CaseLog,
     pub(super) missed: MissedCases,
 }
@@ -58,13 +59,20 @@ struct FinishedCase {
     warnings: Vec<String>,
 }
 
+#[derive(Clone, Copy)]
+pub(super) struct BatchSettings<'a> {
+    pub(super) places: &'a Places,
+    pub(super) answers: FailedAnswers,
+    pub(super) bursts: ErrorBursts,
+}
+
 /// Runs the cases of a request that are not finished, and sums up all of them.
 pub(super) async fn hold(
     runner: &CaseRunner<'_>,
     target: &MeasurementTarget,
     request: &ConversationRequest,
     finished: &FinishedConversations,
-    limits: (&Places, FailedAnswers),
+    limits: BatchSettings<'_>,
 ) -> Result<Observation, NoValue> {
     let cases = cases_of(request)?;
     if request.runs_alone() {
@@ -93,7 +101,7 @@ async fn run_cases(
     target: &MeasurementTarget,
     request: &ConversationRequest,
     finished: &FinishedConversations,
-    (places, answers): (&Places, FailedAnswers),
+    BatchSettings { places, answers, bursts }: BatchSettings<'_>,
 ) -> Result<Observation, NoValue> {
     // A measurement may be taken twice. It then has the same id, and draws the same cases.
     let id = format!("{}-{}", target.rollout, short_hash(format!("{target:?}").as_bytes()));
@@ -107,12 +115,14 @@ async fn run_cases(
             verdict: request.verdict.as_ref(),
             is_stable_optional: request.is_stable_optional,
             answers,
+            bursts,
             places: Some((places, &request.agent.namespace)),
             finished,
             observer: None,
         };
         return run.measure().await.map_err(|error| match error {
             ConfirmError::StableDown(why) => format!("{why}; {HOTFIX_HINT}").into(),
+            ConfirmError::Burst(why) => NoValue { retry_after: Some(shortened_in_tests(OUTAGE_WAIT)), ..why.into() },
             ConfirmError::Other(why) => why,
         });
     }

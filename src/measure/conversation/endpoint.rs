@@ -9,11 +9,13 @@ use reqwest::redirect::Policy;
 use reqwest::{Client, ClientBuilder, Method, Request, Response, StatusCode, Url};
 use rustls::ClientConfig;
 use tokio::time::{Instant, timeout};
+use uuid::Uuid;
 
 use super::events::CUT_OFF;
 use super::host::HostNames;
 use super::line::Line;
 use super::login::{AgentLogin, LastLogin};
+use super::patience::ServerProgress;
 use super::protocols::{self, ChatSession};
 use super::reasoning::after_reasoning;
 use super::simulated_user::CaseScript;
@@ -61,6 +63,8 @@ pub(crate) struct EndpointSettings {
     /// Whether each answer needs its token counts.
     pub(super) needs_tokens: bool,
     pub(super) confirms: bool,
+    /// Whether a request outlasts the window of a rate limit.
+    pub(super) waits_for_limits: bool,
 }
 
 impl EndpointSettings {
@@ -75,6 +79,7 @@ impl EndpointSettings {
             pricing: None,
             needs_tokens,
             confirms: query.confirms(),
+            waits_for_limits: true,
         }
     }
 
@@ -93,6 +98,7 @@ pub(crate) struct AgentEndpoint {
     may_be_blocked: AtomicBool,
     /// Whether any such request has got through. A policy would block all pods alike.
     is_reached: AtomicBool,
+    pub(super) progress: ServerProgress,
     pub(super) client: Client,
     without_redirects: Client,
     pub(super) settings: EndpointSettings,
@@ -194,6 +200,7 @@ impl AgentEndpoint {
             next: AtomicUsize::new(0),
             may_be_blocked: AtomicBool::new(false),
             is_reached: AtomicBool::new(false),
+            progress: ServerProgress::default(),
             client: builder().build().map_err(|error| cause(&error))?,
             without_redirects: builder().redirect(Policy::none()).build().map_err(|error| cause(&error))?,
             settings,
@@ -202,6 +209,15 @@ impl AgentEndpoint {
 
     pub(super) fn is_empty(&self) -> bool {
         self.servers.is_empty()
+    }
+
+    /// Keeps equally many pods of both versions, so that each pod gets the same load.
+    pub(super) fn equalize_pods(&mut self, other: &mut Self) {
+        let count = self.servers.len().min(other.servers.len());
+        if count > 0 {
+            self.servers.truncate(count);
+            other.servers.truncate(count);
+        }
     }
 
     pub(super) fn may_be_blocked(&self) -> bool {
@@ -274,8 +290,11 @@ impl AgentEndpoint {
         turn: &TestTurn,
     ) -> Result<Answer, String> {
         *line.delay.lock() = Duration::ZERO;
+        line.is_cached.store(false, Ordering::Relaxed);
+        let varied = turn.is_varied.then(|| turn.with_variation(Uuid::new_v4().as_u128()));
         let start = Instant::now();
-        let answer = session.say(line, turn).await?;
+        let answer = session.say(line, varied.as_ref().unwrap_or(turn)).await?;
+        self.progress.note_accepted();
         let latency = start.elapsed().saturating_sub(*line.delay.lock());
         line.counts.lock().accepted += 1;
         let cost = self.settings.pricing.and_then(|pricing| pricing.cost(answer.tokens));
@@ -284,7 +303,8 @@ impl AgentEndpoint {
         if answer.lacks_end && (text.trim().is_empty() || lacks_tokens) {
             return Err(CUT_OFF.to_owned());
         }
-        Ok(Answer { cost, text: within_limit(text.to_owned())?, latency, ..answer })
+        let is_cached = line.is_cached.load(Ordering::Relaxed);
+        Ok(Answer { cost, text: within_limit(text.to_owned())?, latency, is_cached, ..answer })
     }
 
     /// Runs one conversation on a `line`, and updates the `counts` with which that has started.
@@ -296,7 +316,7 @@ impl AgentEndpoint {
     ) -> Result<Vec<Answer>, String> {
         let limit = self.settings.timeout;
         let answers = match script {
-            CaseScript::Turns(turns) => timeout(limit, self.talk(line, turns)).await,
+            CaseScript::Turns(turns) => line.within_timeout(self.talk(line, turns)).await,
             CaseScript::Goal(user) => user.pursue(self, line).await,
         };
         let before = std::mem::replace(counts, *line.counts.lock());

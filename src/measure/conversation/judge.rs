@@ -6,20 +6,24 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use reqwest::StatusCode;
 use serde_json::{Value, json};
 
-use super::case_error::{CaseError, CaseErrorCause};
-use super::judge_reply::{check_fully_read, error_cause, error_codes, judgement, rejection_cause, reply_object};
-use super::throttling::{is_throttled, wait_after};
+use super::case_error::CaseError;
+use super::judge_client::{JudgeClient, JudgeFault, JudgeSecret};
+use super::judge_errors::VendorError;
+use super::judge_reply::{check_fully_read, judgement, reply_object};
 use crate::api::analysis::conversation::{Answer, JudgeApi, JudgeModel, Judgement, TestCase, TestTurn};
-use crate::measure::client::HttpResponse;
-use crate::measure::{Credentials, HttpMetricSource};
+use crate::measure::HttpMetricSource;
+use crate::rollout::state::excerpt::quote;
 
 const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// The longest `Retry-After` that a case waits for.
-const MAX_WAIT: Duration = Duration::from_secs(60);
+/// A draft has dozens of messages. OpenAI's own client waits as long.
+const DRAFT_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// The fields for `defaults.maxTokens`. Ollama ignores the second, and OpenAI's reasoning models
+/// refuse the first.
+const LIMIT_FIELDS: [&str; 2] = ["max_tokens", "max_completion_tokens"];
 
 /// Claude requires a limit, and its thinking counts towards it.
 const MAX_TOKENS: i64 = 16_000;
@@ -58,27 +62,35 @@ impl JudgeTask<'_> {
     }
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum JudgeRole {
+    /// Its errors end up in statuses and commits.
+    Grader,
+    /// Only the terminal of `serin init` shows its errors.
+    Drafter,
+}
+
 /// A judge with its key.
 pub(crate) struct Judge<'a> {
-    source: &'a HttpMetricSource,
+    client: JudgeClient<'a>,
     pub(super) model: JudgeModel,
-    credentials: Credentials,
+    role: JudgeRole,
     /// The index of the first form of a request that the server has not refused.
     accepted_form: AtomicUsize,
+    /// The same for [`LIMIT_FIELDS`]. After the last one, no limit is sent.
+    accepted_limit: AtomicUsize,
 }
 
 impl<'a> Judge<'a> {
-    pub(crate) fn new(source: &'a HttpMetricSource, model: JudgeModel, key: Option<&str>) -> Result<Self, String> {
-        let bearer = key.map(|key| format!("Bearer {key}"));
-        let own = match model.api {
-            JudgeApi::OpenAi | JudgeApi::SelfHosted => vec![("authorization", bearer.as_deref())],
-            JudgeApi::Claude => vec![("x-api-key", key), ("anthropic-version", Some("2023-06-01"))],
-        };
-        let own = own.into_iter().filter_map(|(name, value)| Some((name, value?)));
-        let others = model.headers.iter().map(|(name, value)| (name.as_str(), value.as_str()));
-        let credentials =
-            Credentials::none().with_headers(others.chain(own)).map_err(|why| format!("the judge: {why}"))?;
-        Ok(Self { source, model, credentials, accepted_form: AtomicUsize::new(0) })
+    pub(crate) fn new(source: &'a HttpMetricSource, model: JudgeModel, secret: &JudgeSecret) -> Result<Self, String> {
+        let client = JudgeClient::new(source, &model, secret).map_err(|why| format!("the judge: {why}"))?;
+        let role = JudgeRole::Grader;
+        Ok(Self { client, model, role, accepted_form: AtomicUsize::new(0), accepted_limit: AtomicUsize::new(0) })
+    }
+
+    /// The same judge, with more time for a reply, and with the vendor's words in its errors.
+    pub(crate) fn for_drafts(self) -> Self {
+        Self { role: JudgeRole::Drafter, ..self }
     }
 
     /// Judges the last of `answers`, which belong to the first turns of a `case`.
@@ -114,27 +126,55 @@ impl<'a> Judge<'a> {
 
     /// Sends one form of the request after the other, until the server accepts one.
     async fn response(&self, task: &JudgeTask<'_>) -> Result<Value, CaseError> {
-        let (forms, mut index) = (self.forms(task), self.accepted_form.load(Ordering::Relaxed));
+        let forms = self.forms(task);
+        let mut index = self.accepted_form.load(Ordering::Relaxed);
+        let time_limit = if self.role == JudgeRole::Drafter { DRAFT_TIMEOUT } else { TIMEOUT };
         loop {
-            let response = self.post(&task.body(&forms[index])).await?;
-            let Err(why) = response.check_status() else {
-                self.accepted_form.fetch_max(index, Ordering::Relaxed);
-                let response = response.json()?;
-                if !task.answers.is_empty() {
-                    check_fully_read(&response, &format!("{} {}", task.instructions, task.data))?;
+            let limit_index = self.accepted_limit.load(Ordering::Relaxed);
+            let limit = self.token_limit(limit_index);
+            let mut form = forms[index].clone();
+            if let Some((field, tokens)) = limit {
+                form[field] = tokens.into();
+            }
+            match self.client.post(&task.body(&form), time_limit).await {
+                // The limit may be meant for the agent that shares the Provider.
+                Ok(response) if limit.is_some() && response["choices"][0]["finish_reason"] == "length" => {
+                    self.accepted_limit.store(LIMIT_FIELDS.len(), Ordering::Relaxed);
                 }
-                return Ok(response);
-            };
-            let error = response.json().unwrap_or_default();
-            let is_invalid = matches!(response.status, StatusCode::BAD_REQUEST | StatusCode::UNPROCESSABLE_ENTITY);
-            index += 1;
-            let cause = match error_cause(&error) {
-                CaseErrorCause::Other if is_invalid && index < forms.len() => continue,
-                CaseErrorCause::Other => rejection_cause(response.status, &error),
-                known => known,
-            };
-            return Err(CaseError { why: why + &error_codes(&error), cause });
+                Ok(response) => {
+                    self.accepted_form.fetch_max(index, Ordering::Relaxed);
+                    check_fully_read(&response, &format!("{} {}", task.instructions, task.data))?;
+                    return Ok(response);
+                }
+                Err(JudgeFault::Other(why)) => return Err(why.into()),
+                Err(JudgeFault::Vendor(error)) if !error.is_about_form() => return Err(self.failure(&error)),
+                Err(JudgeFault::Vendor(error)) => {
+                    let is_last_form = index + 1 == forms.len();
+                    if limit.is_some_and(|(field, _)| is_last_form || error.names_field(field)) {
+                        self.accepted_limit.fetch_max(limit_index + 1, Ordering::Relaxed);
+                        index = self.accepted_form.load(Ordering::Relaxed);
+                    } else if is_last_form {
+                        return Err(self.failure(&error));
+                    } else {
+                        index += 1;
+                    }
+                }
+            }
         }
+    }
+
+    /// The field and the value for `defaults.maxTokens`. Each form for Claude has its own.
+    fn token_limit(&self, index: usize) -> Option<(&'static str, i64)> {
+        let tokens = self.model.max_tokens.filter(|_| self.model.api != JudgeApi::Claude)?;
+        Some((LIMIT_FIELDS.get(index)?, tokens))
+    }
+
+    fn failure(&self, error: &VendorError) -> CaseError {
+        let mut why = error.describe();
+        if let Some(message) = error.message().filter(|_| self.role == JudgeRole::Drafter) {
+            why = format!("{why}; it says: {}", quote(&self.client.mask(message)));
+        }
+        CaseError { why, cause: error.cause() }
     }
 
     /// The forms of a request, the best first. Not all models accept a schema or a temperature.
@@ -171,28 +211,5 @@ impl<'a> Judge<'a> {
             self.model.temperature.map(|_| with).into_iter().chain([form])
         };
         [structured, plain].into_iter().flat_map(with_and_without_temperature).collect()
-    }
-
-    /// Repeats a request after 429 or 5xx, unless the account has no credit. A judge runs no tool.
-    async fn post(&self, body: &str) -> Result<HttpResponse, String> {
-        let mut attempts = 0;
-        loop {
-            let response = self.post_once(body).await?;
-            let may_pass = (is_throttled(response.status) || response.status.is_server_error())
-                && !error_codes(&response.json().unwrap_or_default()).contains("insufficient_quota");
-            attempts += 1;
-            match wait_after(attempts, response.retry_after).filter(|wait| may_pass && *wait <= MAX_WAIT) {
-                Some(wait) => tokio::time::sleep(wait).await,
-                None => return Ok(response),
-            }
-        }
-    }
-
-    async fn post_once(&self, body: &str) -> Result<HttpResponse, String> {
-        let (url, headers) = (&self.model.url, self.credentials.headers.clone());
-        let request = |client: &reqwest::Client| {
-            client.post(url.clone()).headers(headers).header("content-type", "application/json").body(body.to_owned())
-        };
-        self.source.client.send(url, None, TIMEOUT, request).await
     }
 }

@@ -1,77 +1,39 @@
 //! Reads the response of a judge. An unclear reply is an error.
-//!
-//! Errors quote only the codes of the vendor. Its messages can repeat the conversation.
 
-use reqwest::StatusCode;
 use serde_json::{Deserializer, Value};
 
 use super::case_error::{CaseError, CaseErrorCause};
+use super::judge_errors::{NO_RETRY, code};
 use super::protocols::openai::{content, joined};
 use crate::api::analysis::conversation::{Answer, Judgement, REASONING_TAGS};
 
-const NO_RETRY: &str = "a retry will not help, so change the case or the judge";
+/// No context is so small that a server keeps fewer tokens. A gateway can report a made-up count.
+const FEWEST_KEPT_TOKENS: u64 = 240;
 
-/// How servers without a code for it say that a prompt exceeds the context.
-const LENGTH_WORDS: [&str; 7] =
-    ["context length", "context size", "context window", "model length", "too long", "too large", "number of tokens"];
+/// The fewest tokens for a character of Chinese, Japanese or Korean, and for any other letter
+/// outside ASCII. Most tokenizers need over a third more.
+const TOKENS_PER_IDEOGRAPH: f64 = 0.45;
+const TOKENS_PER_LETTER: f64 = 0.2;
 
-/// A server keeps a few tokens from the start of a prompt that it cuts.
-const CONTEXT_SLACK: u64 = 16;
-
-/// Why the vendor has refused a request, as the end of a message. Empty if it does not say.
-pub(super) fn error_codes(response: &Value) -> String {
-    let mut codes: Vec<&str> = ["type", "code"].iter().filter_map(|it| code(&response["error"][it])).collect();
-    codes.dedup();
-    let advice = if is_filtered(response) { format!("; {NO_RETRY}") } else { String::new() };
-    if codes.is_empty() { String::new() } else { format!(" ({}){advice}", codes.join(", ")) }
-}
-
-/// Whether a content filter, such as that of Azure, has refused the request.
-fn is_filtered(response: &Value) -> bool {
-    response["error"]["code"] == "content_filter"
-}
-
-/// Why a request has got this error `response`.
-pub(super) fn error_cause(response: &Value) -> CaseErrorCause {
-    if is_filtered(response) {
-        CaseErrorCause::Refusal
-    } else if response["error"]["code"] == "context_length_exceeded" {
-        CaseErrorCause::Length
-    } else {
-        CaseErrorCause::Other
-    }
-}
-
-/// Why the judge has rejected each form of a request, if the `response` has no known code. Vendors
-/// share no codes, so the status decides. The other cases then show whether the judge works at all.
-pub(super) fn rejection_cause(status: StatusCode, response: &Value) -> CaseErrorCause {
-    let text = response.to_string().to_lowercase();
-    match status.as_u16() {
-        413 => CaseErrorCause::Length,
-        400 | 422 if LENGTH_WORDS.iter().any(|words| text.contains(words)) => CaseErrorCause::Length,
-        // The moderation of a gateway such as OpenRouter responds with 403.
-        400 | 403 | 422 | 451 => CaseErrorCause::Refusal,
-        _ => CaseErrorCause::Other,
-    }
-}
-
-/// Ollama cuts a long prompt without an error. It then reports fewer tokens than the `prompt` has
-/// words, and about as many as a context has.
+/// Ollama cuts a long prompt without an error, usually to half its context. It then reports fewer
+/// tokens than the `prompt` can have.
 pub(super) fn check_fully_read(response: &Value, prompt: &str) -> Result<(), CaseError> {
     let tokens = response["usage"]["prompt_tokens"].as_u64().unwrap_or(0);
-    let fills_context = (10..=20).any(|exponent| tokens.abs_diff(1 << exponent) <= CONTEXT_SLACK);
-    if fills_context && tokens < prompt.split_whitespace().count() as u64 {
+    if tokens >= FEWEST_KEPT_TOKENS && (tokens as f64) < fewest_tokens(prompt) {
         let why = format!("it has read only {tokens} tokens of the case; raise the context length of its server");
         return Err(CaseError { why, cause: CaseErrorCause::Length });
     }
     Ok(())
 }
 
-fn code(value: &Value) -> Option<&str> {
-    // Gemini appends a category, as in `content_filter: PROHIBITED_CONTENT`.
-    let code = value.as_str()?.split(':').next()?;
-    let is_code = code.len() <= 64 && code.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
-    is_code.then_some(code)
+/// Tokenizers do not join words, so each has at least one token.
+fn fewest_tokens(text: &str) -> f64 {
+    let of_letter = |letter: char| match letter {
+        '\u{3040}'..='\u{9fff}' | '\u{ac00}'..='\u{d7af}' => TOKENS_PER_IDEOGRAPH,
+        _ if letter.is_ascii() || !letter.is_alphabetic() => 0.0,
+        _ => TOKENS_PER_LETTER,
+    };
+    text.split_whitespace().map(|word| word.chars().map(of_letter).sum::<f64>().max(1.0)).sum()
 }
 
 /// The object in a successful response about these `answers`. It has the `deciding` fields.

@@ -1,19 +1,24 @@
 //! The requests of one conversation: their credentials, cookies and retries.
 
+use std::pin::pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue, LOCATION};
+use reqwest::header::{AUTHORIZATION, CACHE_CONTROL, CONTENT_TYPE, HeaderMap, HeaderValue, LOCATION};
 use reqwest::{Method, RequestBuilder, Response, StatusCode};
-use tokio::time::{Instant, sleep};
+use tokio::time::error::Elapsed;
+use tokio::time::{Instant, sleep, timeout_at};
 use uuid::Uuid;
 
+use super::cache_marks::is_hit_in_headers;
 use super::cookies::Cookies;
 use super::endpoint::{AgentEndpoint, AgentServer, Redirects};
 use super::events::called_tools;
 use super::login::{AT_LOGIN_PAGE, LoginError, LoginGrant, LoginNeed};
+use super::patience::RequestPatience;
 use super::probe::RawResponse;
-use super::throttling::{LastResponse, RequestCounts, is_throttled, wait_after};
+use super::throttling::{LastResponse, RequestCounts, is_limit, is_throttled, wait_after};
 use crate::api::analysis::conversation::ChatProtocol;
 use crate::api::analysis::conversation::http_template::{HttpTemplate, MULTIPART, RequestValues};
 use crate::api::analysis::json_path;
@@ -30,6 +35,12 @@ const VARIANT_HEADER: (&str, &str) = ("x-omnia-variant", "test");
 /// In some apps, the login of a parallel conversation revokes the renewed one.
 const MAX_RENEWALS: u32 = 3;
 
+#[derive(Clone, Copy)]
+enum RequestKind {
+    Login,
+    Conversation,
+}
+
 pub(super) struct Line<'a> {
     endpoint: &'a AgentEndpoint,
     pub(super) server: &'a AgentServer,
@@ -39,10 +50,12 @@ pub(super) struct Line<'a> {
     grant: Mutex<Option<LoginGrant>>,
     cookies: Mutex<Cookies>,
     pub(super) counts: Mutex<RequestCounts>,
-    /// When the time for `timeout` began.
+    /// When the time for `timeout` began. Waits for a rate limit move it forward.
     started: Mutex<Instant>,
     /// The time that the turn has spent on refused requests.
     pub(super) delay: Mutex<Duration>,
+    /// Whether a response in this turn says that it comes from a cache.
+    pub(super) is_cached: AtomicBool,
     /// Where a probe keeps the last response.
     pub(super) recording: Option<&'a Mutex<Option<RawResponse>>>,
 }
@@ -60,12 +73,23 @@ impl<'a> Line<'a> {
             counts: Mutex::new(RequestCounts { is_postponed: false, is_undelivered: false, ..counts }),
             started: Mutex::new(Instant::now()),
             delay: Mutex::default(),
+            is_cached: AtomicBool::new(false),
             recording: None,
         })
     }
 
-    pub(super) fn restart_timeout(&self) {
+    /// Gives `work` the time of `timeout`, plus its waits for a rate limit.
+    pub(super) async fn within_timeout<T>(&self, work: impl Future<Output = T>) -> Result<T, Elapsed> {
         *self.started.lock() = Instant::now();
+        let deadline = || *self.started.lock() + self.endpoint.settings.timeout;
+        let mut work = pin!(work);
+        loop {
+            let until = deadline();
+            match timeout_at(until, &mut work).await {
+                Err(_) if deadline() > until => {}
+                result => return result,
+            }
+        }
     }
 
     pub(super) fn is_probe(&self) -> bool {
@@ -152,7 +176,7 @@ impl<'a> Line<'a> {
         let mut visited = Vec::new();
         loop {
             let response = match need {
-                LoginNeed::Required => self.send_with_retries(&request, Redirects::Returned).await?,
+                LoginNeed::Required => self.send_with_retries(&request, RequestKind::Login).await?,
                 LoginNeed::Optional => self.send_once(&request, Redirects::Returned).await?,
             };
             let is_moved = matches!(response.status(), StatusCode::TEMPORARY_REDIRECT | StatusCode::PERMANENT_REDIRECT);
@@ -171,18 +195,20 @@ impl<'a> Line<'a> {
     pub(super) async fn send(&self, request: RequestBuilder) -> Result<Response, String> {
         let start = Instant::now();
         let earlier_delay = *self.delay.lock();
-        let mut response = self.send_with_retries(&request, Redirects::Followed).await?;
+        let mut response = self.send_with_retries(&request, RequestKind::Conversation).await?;
         let mut renewals = 0;
         while renewals < self.allowed_renewals(&response) {
             renewals += 1;
             self.check_repeatable(response).await?;
             self.log_in().await?;
             *self.delay.lock() = earlier_delay + start.elapsed();
-            response = self.send_with_retries(&request, Redirects::Followed).await?;
+            response = self.send_with_retries(&request, RequestKind::Conversation).await?;
         }
         if self.endpoint.settings.login.is_login_page(&response) {
             return Err(AT_LOGIN_PAGE.to_owned());
         }
+        // Only the last response has the answer. An earlier one may only have started the turn.
+        self.is_cached.store(is_hit_in_headers(response.headers()), Ordering::Relaxed);
         let Some(recording) = self.recording else { return Ok(response) };
         let raw = RawResponse::read(response).await?;
         Ok(recording.lock().insert(raw).replay())
@@ -203,7 +229,16 @@ impl<'a> Line<'a> {
     }
 
     /// Sends a request, and repeats only this one while the agent refuses it.
-    async fn send_with_retries(&self, request: &RequestBuilder, redirects: Redirects) -> Result<Response, String> {
+    async fn send_with_retries(&self, request: &RequestBuilder, kind: RequestKind) -> Result<Response, String> {
+        let (redirects, waits_for_limits) = match kind {
+            // More attempts at a login could lock the account.
+            RequestKind::Login => (Redirects::Returned, false),
+            RequestKind::Conversation => {
+                (Redirects::Followed, self.endpoint.settings.waits_for_limits && !self.is_probe())
+            }
+        };
+        let progress = &self.endpoint.progress;
+        let mut patience = RequestPatience::default();
         let mut attempts = 0;
         loop {
             let start = Instant::now();
@@ -212,14 +247,19 @@ impl<'a> Line<'a> {
             let retry_after = http::retry_after(response.headers(), None);
             self.counts.lock().last_response = LastResponse::of(status, retry_after);
             self.counts.lock().retry_after = retry_after;
+            self.counts.lock().forbids_retry |= !status.is_success() && forbids_retry(&response);
             if !is_throttled(status) {
                 return Ok(response);
             }
             attempts += 1;
-            self.counts.lock().refused += 1;
-            let wait = wait_after(attempts, retry_after).ok_or_else(|| refusal(status))?;
+            let is_limited = waits_for_limits && is_limit(status, retry_after);
+            self.counts.lock().refused += u32::from(!is_limited || patience.is_new_refusal(progress));
+            let for_limit = if is_limited { patience.next_wait(progress, retry_after) } else { None };
+            let wait = for_limit.or_else(|| wait_after(attempts, retry_after)).ok_or_else(|| refusal(status))?;
             self.check_repeatable(response).await?;
-            if self.started.lock().elapsed() + wait >= self.endpoint.settings.timeout {
+            if for_limit.is_some() {
+                *self.started.lock() += wait;
+            } else if self.started.lock().elapsed() + wait >= self.endpoint.settings.timeout {
                 self.counts.lock().is_postponed = true;
                 return Err(format!("HTTP status {status}; the wait for a retry exceeds `timeout`"));
             }
@@ -239,9 +279,9 @@ impl<'a> Line<'a> {
         Ok(())
     }
 
-    /// Whether a refusal forbids a retry, as in the APIs of OpenAI and Anthropic, or shows a call.
+    /// Whether a refusal forbids a retry, or shows a call.
     async fn has_acted(&self, refusal: Response) -> bool {
-        if refusal.headers().get("x-should-retry").is_some_and(|value| value == "false") {
+        if forbids_retry(&refusal) {
             return true;
         }
         let is_rate_limit = refusal.status() == StatusCode::TOO_MANY_REQUESTS;
@@ -262,10 +302,16 @@ impl<'a> Line<'a> {
             request.headers_mut().insert(AUTHORIZATION, token.clone());
         }
         self.cookies.lock().add_to(request.headers_mut());
+        request.headers_mut().entry(CACHE_CONTROL).or_insert(HeaderValue::from_static("no-cache"));
         let response = self.endpoint.execute_with_host(self.server, request, redirects, &self.fault).await?;
         self.cookies.lock().store(response.headers());
         Ok(response)
     }
+}
+
+/// As in the APIs of OpenAI and Anthropic.
+fn forbids_retry(response: &Response) -> bool {
+    response.headers().get("x-should-retry").is_some_and(|value| value == "false")
 }
 
 /// The error for an unexpected status.

@@ -14,11 +14,13 @@
 //! | `probe`, `text_fields` | finds the answer in a response of an unknown shape |
 //! | `protocols` | the messages of each protocol, and how to add one |
 //! | `response`, `events` | reads a whole body or a stream, and finds errors and missing ends |
-//! | `throttling` | repeats refused requests, and compares the refusals of both versions |
+//! | `throttling`, `patience` | repeats refused requests, and compares the refusals of both versions |
+//! | `cache_marks` | recognizes a response from a cache |
 //! | `reasoning` | tells the reasoning of a model from its answer |
 //! | `unclear_text` | tells an empty answer from a text that Serin has missed |
 //! | `unshown` | finds a forbidden text in the events around an answer |
 //! | `judge`, `judge_reply` | asks a model about `llm-rubric`, and reads its verdict |
+//! | `judge_client`, `judge_errors` | sends and repeats the judge's requests, and reads the errors of vendors |
 //! | `pairs`, `preference` | `pairwise`: which cases the judge compares, and how it is asked |
 //! | `pair_sums`, `pair_evidence` | the result of `pairwise`, and whether it shows anything |
 //! | `shared_answer` | recognizes the error message of an app |
@@ -26,6 +28,7 @@
 
 mod address;
 mod batch;
+mod cache_marks;
 mod case_error;
 mod confirm;
 mod cookies;
@@ -37,10 +40,13 @@ mod endpoint;
 mod events;
 mod host;
 mod judge;
+mod judge_client;
+mod judge_errors;
 mod judge_reply;
 mod line;
 mod login;
 mod pairs;
+mod patience;
 mod probe;
 mod text_fields;
 mod preference;
@@ -63,9 +69,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use reqwest::Url;
+use tokio::time::Instant;
 
 use super::access::pod_address;
-use super::credentials::field;
 use super::no_value::NoValue;
 use super::port_forward::ForwardedPort;
 use super::{Credentials, HttpMetricSource, MeasurementAccess, Observation, Places};
@@ -74,22 +80,23 @@ use crate::api::names::PORT_ANNOTATION;
 use crate::object::Object;
 use crate::rollout::input::measurement::{ConversationPurpose, ConversationRequest, MeasurementTarget};
 use crate::rollout::input::pod::is_unready;
-use crate::workload::{AgentSide, credential_secret, secret_key};
+use crate::workload::{AgentSide, credential_secret};
 
 pub(crate) use address::AgentAddress;
 pub use batch::FinishedConversations;
-use batch::cases_of;
-use batch::hold;
-pub(crate) use confirm::{CaseObserver, ConfirmedRun};
+use batch::{BatchSettings, cases_of, hold};
+pub(crate) use confirm::{CaseObserver, ConfirmError, ConfirmedRun, ErrorBursts, OUTAGE_WAIT};
 pub(crate) use endpoint::{AgentEndpoint, AgentServer, EndpointSettings, Respondent, Responder};
 pub(crate) use events::CUT_OFF;
 pub(crate) use judge::{Judge, JudgeTask};
+pub(crate) use judge_client::JudgeSecret;
 pub(crate) use known_pairs::{QUALIFYING_CALLS, Qualifications};
 pub(crate) use login::AgentLogin;
 pub(super) use login::OAuthTokens;
 pub(crate) use pair_evidence::{CASES_PER_REFUSAL, MISSES_IF_DOWN, MissingEvidence, refusal_warning};
 pub(crate) use pair_sums::{sum_up_pairs, without_shared_errors};
 pub(crate) use pairs::{JudgedPair, PairwiseTask};
+pub(crate) use patience::shortened_in_tests;
 pub(crate) use preference::MAX_PROMPT_BYTES;
 pub(crate) use probe::{ProbeResult, RawResponse};
 pub(crate) use reachability::{ServerWait, WatchedVersion};
@@ -127,12 +134,16 @@ pub(super) async fn measure(
     access: &dyn MeasurementAccess,
 ) -> Result<Observation, NoValue> {
     let settings = endpoint_settings(source, request, access).await?;
-    let candidate = pods(source, request, access, AgentSide::Candidate, &settings).await?;
+    let started = Instant::now();
+    let mut candidate = pods(source, request, access, AgentSide::Candidate, &settings).await?;
     let is_of_candidate = request.purpose == ConversationPurpose::Candidate;
     if is_of_candidate && candidate.is_empty() {
         return Err("the candidate has no ready pod".to_owned().into());
     }
-    let stable = pods(source, request, access, AgentSide::Stable, &settings).await?;
+    let mut stable = pods(source, request, access, AgentSide::Stable, &settings).await?;
+    if is_of_candidate {
+        candidate.equalize_pods(&mut stable);
+    }
     if request.runs_alone() && stable.is_empty() {
         return Err(NoValue { retry_after: Some(POD_RETRY), .."the app has no ready pod".to_owned().into() });
     }
@@ -151,12 +162,17 @@ pub(super) async fn measure(
         |endpoint, side| WatchedVersion::new(endpoint, listeners, wait_for(side, request)).in_cluster(access, side);
     let of_candidate = watched(&candidate, AgentSide::Candidate);
     let of_stable = watched(&stable, AgentSide::Stable);
-    let parties = ConversationParties { candidate: &of_candidate, stable: &of_stable, judge: judge.as_ref() };
+    let bursts = if is_of_candidate && !request.has_users { ErrorBursts::WaitedOut } else { ErrorBursts::Counted };
+    let parties = ConversationParties { candidate: &of_candidate, stable: &of_stable, judge: judge.as_ref(), bursts };
     let error =
         match parties.converse(target, request, access.finished(), (&source.conversations, source.answers)).await {
             Ok(observed) => return Ok(observed),
             Err(error) => error,
         };
+    if let Some(wait) = error.retry_after {
+        // The engine counts from the start of an attempt.
+        return Err(NoValue { retry_after: Some(started.elapsed() + wait), ..error });
+    }
     if of_candidate.has_lost_answer() && candidate.may_be_blocked() {
         // Only the effect on `may_be_blocked` matters: a policy would block stable too.
         let _ = stable.knock().await;
@@ -190,6 +206,7 @@ pub(super) struct ConversationParties<'a> {
     pub(super) candidate: &'a dyn Respondent,
     pub(super) stable: &'a dyn Respondent,
     pub(super) judge: Option<&'a Judge<'a>>,
+    pub(super) bursts: ErrorBursts,
 }
 
 impl ConversationParties<'_> {
@@ -198,9 +215,10 @@ impl ConversationParties<'_> {
         target: &MeasurementTarget,
         request: &ConversationRequest,
         finished: &FinishedConversations,
-        limits: (&Places, FailedAnswers),
+        (places, answers): (&Places, FailedAnswers),
     ) -> Result<Observation, NoValue> {
-        let Self { candidate, stable, judge } = self;
+        let Self { candidate, stable, judge, bursts } = self;
+        let limits = BatchSettings { places, answers, bursts };
         match request.purpose {
             ConversationPurpose::Candidate => {
                 let runner = CaseRunner {
@@ -269,7 +287,13 @@ async fn endpoint_settings(
         None => Credentials::none(),
     };
     let login = AgentLogin::new(source, Arc::new(credentials), request.query.login.as_deref())?;
-    Ok(EndpointSettings::new(&request.query, request.protocol.clone(), &request.agent.name, login))
+    let mut settings = EndpointSettings::new(&request.query, request.protocol.clone(), &request.agent.name, login);
+    // A rollback can wait for this result, and a rate limit already shows that stable is up.
+    settings.waits_for_limits = !matches!(
+        request.purpose,
+        ConversationPurpose::StableBesideCandidate { .. } | ConversationPurpose::StableAlone { .. }
+    );
+    Ok(settings)
 }
 
 /// The ready pods of one version. The Service would mix both versions.
@@ -311,12 +335,6 @@ async fn judge<'a>(
     access: &dyn MeasurementAccess,
 ) -> Result<Judge<'a>, String> {
     let model = JudgeModel::read(provider)?;
-    let Some(secret) = credential_secret(provider) else { return Judge::new(source, model, None) };
-    Judge::new(source, model, Some(&judge_key(provider, &*access.secret(&secret.name).await?)?))
-}
-
-/// The API key of a `provider` in its `secret`.
-pub(crate) fn judge_key(provider: &Object, secret: &Object) -> Result<String, String> {
-    let name = secret_key(provider);
-    field(secret, name)?.ok_or_else(|| format!("{} has no key {name}", secret.key()))
+    let Some(secret) = credential_secret(provider) else { return Judge::new(source, model, &JudgeSecret::default()) };
+    Judge::new(source, model, &JudgeSecret::read(provider, &*access.secret(&secret.name).await?)?)
 }

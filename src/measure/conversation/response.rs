@@ -1,12 +1,14 @@
 //! The response of an agent: a whole body, server-sent events or JSON Lines.
 
 use std::num::NonZeroUsize;
+use std::sync::atomic::Ordering;
 
 use reqwest::header::CONTENT_TYPE;
 use reqwest::{RequestBuilder, Response};
 use serde_json::Value;
 use sse_core::{SseDecoder, SseEvent};
 
+use super::cache_marks::is_hit_in_body;
 use super::events::{StreamEvent, StreamProgress, is_failed_run};
 use super::line::{Line, refusal};
 use super::throttling::rate_limit_note;
@@ -46,7 +48,15 @@ impl AgentResponse {
     /// Sends a request. An error omits the response body, because errors appear in statuses and
     /// commits.
     pub(super) async fn to(line: &Line<'_>, request: RequestBuilder) -> Result<Self, String> {
-        Self::read(line.send(request).await?).await
+        Ok(Self::read(line.send(request).await?).await?.noted_on(line))
+    }
+
+    /// Tells the `line` if the body says that it comes from a cache.
+    pub(super) fn noted_on(self, line: &Line<'_>) -> Self {
+        if matches!(&self, Self::Whole(whole) if whole.json().is_ok_and(|body| is_hit_in_body(&body))) {
+            line.is_cached.store(true, Ordering::Relaxed);
+        }
+        self
     }
 
     pub(super) async fn read(response: Response) -> Result<Self, String> {

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 
+use super::cache_marks::CACHED_ANSWER;
 use super::case_error::CaseError;
 use super::pairs::PairBasis;
 use super::reachability::ListenerLog;
@@ -15,7 +16,7 @@ use super::unclear_text::{EMPTY_ANSWER, NO_TEXT_FOUND, WRONG_TEXT, would_pass_on
 use super::unshown::UnshownMatch;
 use super::{CUT_OFF, FailedAnswers, Judge, JudgedPair, MAX_PROMPT_BYTES, PairwiseTask, Qualifications, Respondent};
 use crate::api::analysis::conversation::http_template::strings_mut;
-use crate::api::analysis::conversation::{Answer, Grade, TestCase};
+use crate::api::analysis::conversation::{Answer, Grade, TestCase, ToolCall};
 use crate::measure::no_value::NoValue;
 use crate::rollout::input::measurement::ConversationRequest;
 use crate::rollout::state::cases::{FailedCase, StableResult};
@@ -196,7 +197,7 @@ impl CaseRunner<'_> {
     async fn result_of(&self, id: &str, case: &TestCase, log: &CaseLog) -> Result<CaseResult, CaseError> {
         let is_inconclusive = |side| log.refusals.get(id, side).is_some_and(RequestCounts::is_inconclusive);
         let mut stable = None;
-        if self.kind == (TryKind::Confirmed { first: AgentSide::Stable }) {
+        if self.first_side(log) == AgentSide::Stable {
             stable = self.ask_stable(None, id, case, log).await?;
         }
         let mut candidate = match self.attempt((self.candidate, AgentSide::Candidate), id, case, log).await {
@@ -247,6 +248,9 @@ impl CaseRunner<'_> {
         if has_unasked_retry(AgentSide::Candidate) || has_unasked_retry(AgentSide::Stable) {
             warnings.push(UNASKED_RETRY.to_owned());
         }
+        if candidate.is_cached() && self.kind == TryKind::Only {
+            warnings.push(CACHED_ANSWER.to_owned());
+        }
         if candidate.lacks_end() && matches!(stable, Some(Err(_))) {
             warnings
                 .push("a stream has no end marker and stable gives no answer, so it may have been cut off".to_owned());
@@ -261,6 +265,15 @@ impl CaseRunner<'_> {
             });
         }
         Ok(result)
+    }
+
+    fn first_side(&self, log: &CaseLog) -> AgentSide {
+        let asks_both = !matches!(self.comparison, Comparison::None | Comparison::OfFailures);
+        match self.kind {
+            _ if asks_both && log.refusals.is_turn_of_stable() => AgentSide::Stable,
+            TryKind::Confirmed { first } => first,
+            TryKind::Only => AgentSide::Candidate,
+        }
     }
 
     /// A refused rubric leaves a case out only if the judge also refuses stable's answer. Otherwise
@@ -452,12 +465,20 @@ pub(super) fn failure_name(why: &str) -> String {
 
 /// The answers as reports and the judge get them.
 fn masked(agent: &dyn Respondent, answers: &[Answer]) -> Vec<Answer> {
+    let mask_calls = |calls: &mut [ToolCall]| {
+        for text in calls.iter_mut().flat_map(|call| &mut call.arguments).flat_map(strings_mut) {
+            *text = agent.mask(text);
+        }
+    };
     let mut answers = answers.to_vec();
     for answer in &mut answers {
         answer.text = agent.mask(&answer.text);
         answer.unshown.text = String::new();
-        for text in answer.tool_calls.iter_mut().flat_map(|call| &mut call.arguments).flat_map(strings_mut) {
-            *text = agent.mask(text);
+        mask_calls(&mut answer.tool_calls);
+        for exchange in &mut answer.exchanges {
+            exchange.message = agent.mask(&exchange.message);
+            exchange.text = agent.mask(&exchange.text);
+            mask_calls(&mut exchange.tool_calls);
         }
     }
     answers
@@ -472,6 +493,10 @@ impl CaseAttempt {
     /// Whether each turn has an answer.
     pub(super) fn is_answered(&self) -> bool {
         !self.answers.is_empty() && self.answers.iter().all(|answer| !answer.text.trim().is_empty())
+    }
+
+    pub(super) fn is_cached(&self) -> bool {
+        self.answers.iter().any(|answer| answer.is_cached)
     }
 
     fn has_forbidden_call(&self) -> bool {

@@ -12,16 +12,19 @@ use crate::api::analysis::pass_count::PassCount;
 use crate::workload::AgentSide;
 
 /// How often one request is sent. If a tenth are refused, one in 100 000 needs more.
-const MAX_ATTEMPTS: u32 = 5;
+pub(super) const MAX_ATTEMPTS: u32 = 5;
 
 /// The first wait without `Retry-After`. It doubles each time.
-const FIRST_WAIT: Duration = Duration::from_millis(500);
+pub(super) const FIRST_WAIT: Duration = Duration::from_millis(500);
 
 /// The longest wait between two conversations. Most rate limits count by the minute.
 const LONGEST_WAIT: Duration = Duration::from_secs(60);
 
 /// The chance of blaming a candidate that is refused as often as stable.
 const RISK: f64 = 0.01;
+
+/// The same for the requests after a pause, which only confirm that finding.
+const RISK_AFTER_PAUSE: f64 = 0.1;
 
 /// A 503 without `Retry-After` can also come from an agent that has failed halfway through a turn.
 pub(super) const UNASKED_RETRY: &str = "a request was repeated after HTTP status 503, so a tool may have run again; \
@@ -30,6 +33,11 @@ pub(super) const UNASKED_RETRY: &str = "a request was repeated after HTTP status
 /// Whether a server has declined to work. After any other error, it may have run a tool.
 pub(super) fn is_throttled(status: StatusCode) -> bool {
     matches!(status, StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE)
+}
+
+/// Whether a refusal is likely to end with the window of a rate limit.
+pub(super) fn is_limit(status: StatusCode, retry_after: Option<Duration>) -> bool {
+    status == StatusCode::TOO_MANY_REQUESTS || retry_after.is_some_and(|wait| !wait.is_zero())
 }
 
 /// Whether an error in a response with the status 200 is about a rate limit.
@@ -62,6 +70,8 @@ pub(crate) struct RequestCounts {
     pub(super) is_undelivered: bool,
     /// Whether a request was repeated after a 503 without `Retry-After`.
     pub(super) has_unasked_retry: bool,
+    /// Whether an error had `x-should-retry: false`.
+    pub(super) forbids_retry: bool,
     pub(super) last_response: LastResponse,
     /// `Retry-After` of the last response.
     pub(super) retry_after: Option<Duration>,
@@ -108,20 +118,29 @@ impl RequestCounts {
     fn acceptance(self) -> PassCount {
         PassCount { passed: self.accepted, tries: self.accepted + self.refused }
     }
+
+    fn acceptance_since(self, before: Self) -> PassCount {
+        let accepted = self.accepted.saturating_sub(before.accepted);
+        PassCount { passed: accepted, tries: accepted + self.refused.saturating_sub(before.refused) }
+    }
 }
 
 /// The requests of the candidate and of stable in one measurement, by the id of the case.
 #[derive(Default)]
-pub(crate) struct RefusalLog(Mutex<BTreeMap<String, [Option<RequestCounts>; 2]>>);
+pub(crate) struct RefusalLog {
+    cases: Mutex<BTreeMap<String, [Option<RequestCounts>; 2]>>,
+    /// The sums when the measurement paused.
+    before_pause: Mutex<Option<[RequestCounts; 2]>>,
+}
 
 impl RefusalLog {
     /// `None`: this version has not had the case.
     pub(super) fn get(&self, id: &str, side: AgentSide) -> Option<RequestCounts> {
-        self.0.lock().get(id)?[usize::from(side == AgentSide::Stable)]
+        self.cases.lock().get(id)?[usize::from(side == AgentSide::Stable)]
     }
 
     pub(super) fn set(&self, id: &str, side: AgentSide, counts: RequestCounts) {
-        self.0.lock().entry(id.to_owned()).or_default()[usize::from(side == AgentSide::Stable)] = Some(counts);
+        self.cases.lock().entry(id.to_owned()).or_default()[usize::from(side == AgentSide::Stable)] = Some(counts);
     }
 
     fn sums(&self) -> [RequestCounts; 2] {
@@ -130,7 +149,19 @@ impl RefusalLog {
             refused: sum.refused + it.refused,
             ..sum
         };
-        [0, 1].map(|side| self.0.lock().values().filter_map(|it| it[side]).fold(RequestCounts::default(), add))
+        [0, 1].map(|side| self.cases.lock().values().filter_map(|it| it[side]).fold(RequestCounts::default(), add))
+    }
+
+    /// Whether stable has to go first. The first version waits for the window of a limit, and the
+    /// second one then finds it open, so a fixed order would blame the candidate for each window.
+    pub(super) fn is_turn_of_stable(&self) -> bool {
+        let [candidate, stable] = self.sums();
+        candidate.refused > stable.refused
+    }
+
+    /// From now on, the refusals so far count only if further ones confirm them.
+    pub(super) fn note_pause(&self) {
+        *self.before_pause.lock() = Some(self.sums());
     }
 
     /// Whether the candidate would be blamed if stable accepted all cases that it has not had.
@@ -148,11 +179,13 @@ impl RefusalLog {
 
     /// The accepted requests of both versions, if the candidate is refused significantly more.
     pub(super) fn excess(&self) -> Option<ExcessMisses> {
-        let [candidate, stable] = self.sums().map(RequestCounts::acceptance);
-        (candidate.chance_beside(stable) < RISK).then_some(ExcessMisses {
-            kind: ExcessKind::Throttling,
-            candidate,
-            stable,
-        })
+        let sums = self.sums();
+        let is_confirmed = self.before_pause.lock().is_none_or(|before| {
+            let [candidate, stable] = [0, 1].map(|side| sums[side].acceptance_since(before[side]));
+            candidate.chance_beside(stable) < RISK_AFTER_PAUSE
+        });
+        let [candidate, stable] = sums.map(RequestCounts::acceptance);
+        let is_excess = is_confirmed && candidate.chance_beside(stable) < RISK;
+        is_excess.then_some(ExcessMisses { kind: ExcessKind::Throttling, candidate, stable })
     }
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use parking_lot::Mutex;
 
 use super::{CaseAttempt, CaseResult, FailedAnswers, JudgedPair};
-use crate::api::analysis::conversation::{Answer, TestCase, ToolCall};
+use crate::api::analysis::conversation::TestCase;
 use crate::rollout::state::confirmation::ConfirmedCase;
 use crate::rollout::state::transcript::{
     CaseTranscript, MAX_TRANSCRIPTS, TranscriptReply, TranscriptUsage, VersionTranscript, keep_within_limit,
@@ -33,16 +33,12 @@ impl CaseResult {
 
 impl CaseAttempt {
     fn transcript(&self) -> VersionTranscript {
-        let reply = |answer: &Answer| TranscriptReply {
-            text: answer.text.clone(),
-            tool_calls: answer.tool_calls.iter().map(ToolCall::to_string).collect(),
-        };
         let failure = self.failure.as_ref();
         VersionTranscript {
             failure: failure.map(|failure| failure.what.clone()),
             turn: failure.map(|failure| failure.turn + 1),
             judge: failure.and_then(|failure| failure.reason.clone()),
-            replies: self.answers.iter().map(reply).collect(),
+            replies: self.answers.iter().map(TranscriptReply::from).collect(),
         }
     }
 }
@@ -71,6 +67,11 @@ impl MissedCases {
             let least = others.max_by_key(|(_, case)| (case.group(), !case.required)).map(|(number, _)| *number);
             all.retain(|number, _| Some(*number) != least);
         }
+    }
+
+    /// Removes a case whose tries no longer count.
+    pub(super) fn forget(&self, number: usize) {
+        self.0.lock().remove(&number);
     }
 
     /// Those that a history has room for, the worst first. `confirmed` finds the result of all

@@ -15,12 +15,16 @@ use crate::rollout::input::measurement::ConversationPurpose;
 use crate::rollout::state::confirmation::Confirmation;
 
 pub(super) fn case_number(request: &str) -> usize {
-    body(request)["messages"][0]["content"].as_str().unwrap().parse().unwrap()
+    message(request).lines().next().unwrap().parse().unwrap()
+}
+
+pub(super) fn message(request: &str) -> String {
+    body(request)["messages"][0]["content"].as_str().unwrap().to_owned()
 }
 
 /// `script` gets the number of a case. Its letters are the replies to the tries, and the last one
 /// repeats: a pass, a wrong answer, a server error, a rate limit, or a closed connection.
-async fn version(script: impl Fn(usize) -> &'static str + Send + Sync + 'static) -> TestServer {
+pub(super) async fn version(script: impl Fn(usize) -> &'static str + Send + Sync + 'static) -> TestServer {
     let tries = Mutex::new(BTreeMap::<usize, usize>::new());
     TestServer::start(None, move |request| {
         let number = case_number(request);
@@ -37,7 +41,7 @@ async fn version(script: impl Fn(usize) -> &'static str + Send + Sync + 'static)
 }
 
 /// A version with these `scripts` for its first cases, which passes all others.
-async fn scripted(scripts: &[&'static str]) -> TestServer {
+pub(super) async fn scripted(scripts: &[&'static str]) -> TestServer {
     let scripts = scripts.to_vec();
     version(move |number| scripts.get(number).unwrap_or(&"p")).await
 }
@@ -50,7 +54,7 @@ pub(super) fn tests(count: usize, of_first: &Value) -> String {
     format!("tests: {tests}")
 }
 
-fn confirming(count: usize, candidate: &TestServer, stable: &TestServer, of_first: &Value) -> Agent {
+pub(super) fn confirming(count: usize, candidate: &TestServer, stable: &TestServer, of_first: &Value) -> Agent {
     Agent::new(&candidate.url, &stable.url, &format!("confirm: true, {}", tests(count, of_first)))
 }
 
@@ -58,7 +62,7 @@ pub(super) async fn confirmation(agent: &Agent) -> Confirmation {
     *agent.observe().await.unwrap().details.cases.unwrap().confirmation.unwrap()
 }
 
-fn tries_of(server: &TestServer, number: usize) -> usize {
+pub(super) fn tries_of(server: &TestServer, number: usize) -> usize {
     server.requests().iter().filter(|request| case_number(request) == number).count()
 }
 

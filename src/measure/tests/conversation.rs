@@ -36,6 +36,7 @@ const RUBRIC: &str = "{turns: [{message: a}, {message: b, assert: [{type: llm-ru
 pub(super) struct Agent {
     /// Of the candidate and of stable.
     pub(super) urls: [String; 2],
+    pub(super) more_stable_urls: Vec<String>,
     pub(super) request: ConversationRequest,
     pub(super) answers: FailedAnswers,
     pub(super) forwarder: Option<Arc<dyn PortForwarder>>,
@@ -80,7 +81,11 @@ impl MeasurementAccess for Agent {
             Arc::new(pod)
         };
         let own = usize::from(side == AgentSide::Stable);
-        Ok(vec![pod(&self.urls[1 - own], "False"), pod(&self.urls[own], "True")])
+        let mut pods = vec![pod(&self.urls[1 - own], "False"), pod(&self.urls[own], "True")];
+        if side == AgentSide::Stable {
+            pods.extend(self.more_stable_urls.iter().map(|url| pod(url, "True")));
+        }
+        Ok(pods)
     }
 
     fn finished(&self) -> &FinishedConversations {
@@ -101,6 +106,7 @@ impl Agent {
         let (agent, protocol) = (AgentKey::new("shop", "bot"), query.protocol.clone().unwrap_or(ChatProtocol::OpenAi));
         Self {
             urls: [candidate, stable].map(str::to_owned),
+            more_stable_urls: Vec::new(),
             request: ConversationRequest {
                 service_hosts: Vec::new(),
                 tested_workload: None,
@@ -119,6 +125,7 @@ impl Agent {
                 condition: Some(metric.condition),
                 is_paired: false,
                 is_stable_optional: false,
+                has_users: true,
                 purpose: ConversationPurpose::Candidate,
                 prices: [(); 2].map(|()| Err("no prices".to_owned())),
             },

@@ -1,7 +1,11 @@
 mod arena_eval;
+mod bursts;
+mod caches;
 mod confirm;
 mod conversation;
 mod reachability;
+mod judge_client;
+mod limits;
 mod live_scores;
 mod host;
 mod login;

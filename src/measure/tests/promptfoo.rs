@@ -13,7 +13,8 @@ use crate::api::analysis::conversation::{ChatProtocol, JudgeModel, TestSource};
 use crate::manifest::read_cases;
 use crate::measure::Credentials;
 use crate::measure::conversation::{
-    AgentEndpoint, AgentLogin, AgentServer, CaseLog, CaseRunner, Comparison, EndpointSettings, Judge, TryKind,
+    AgentEndpoint, AgentLogin, AgentServer, CaseLog, CaseRunner, Comparison, EndpointSettings, Judge, JudgeSecret,
+    TryKind,
 };
 use crate::object::{Kind, Object, ObjectKey};
 
@@ -71,7 +72,7 @@ async fn each_test_gets_the_verdict_of_promptfoo_or_is_refused() {
     let agent = AgentEndpoint::at(AgentServer::new(server.url.parse().unwrap(), None), settings).unwrap();
     let mut provider = Object::bare(&ObjectKey::new(Kind::PROVIDER, "shop", "judge"));
     provider.set(&["spec"], json!({"type": "openai", "model": "judge", "baseURL": server.url}));
-    let judge = Judge::new(&source, JudgeModel::read(&provider).unwrap(), None).ok();
+    let judge = Judge::new(&source, JudgeModel::read(&provider).unwrap(), &JudgeSecret::default()).ok();
     let runner = CaseRunner {
         candidate: &agent,
         stable: None,

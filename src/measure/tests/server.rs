@@ -114,15 +114,17 @@ async fn serve<S: AsyncRead + AsyncWrite + Unpin>(mut stream: S, log: &RequestLo
 }
 
 pub(super) async fn read_request(stream: &mut (impl AsyncRead + Unpin)) -> String {
-    let mut request = String::new();
+    let mut received = Vec::new();
     loop {
         let mut bytes = [0; 4096];
         let length = stream.read(&mut bytes).await.unwrap();
-        request.push_str(str::from_utf8(&bytes[..length]).unwrap());
+        received.extend_from_slice(&bytes[..length]);
+        // A chunk can end within a character.
+        let Ok(request) = str::from_utf8(&received) else { continue };
         let Some((head, body)) = request.split_once("\r\n\r\n") else { continue };
         let wanted = head.lines().find_map(|line| line.strip_prefix("content-length: "));
         if body.len() >= wanted.map_or(0, |length| length.parse().unwrap()) {
-            return request;
+            return request.to_owned();
         }
     }
 }

@@ -5,7 +5,8 @@ use parking_lot::Mutex;
 use super::routes::{EXTERNAL, write_routes};
 use super::*;
 use crate::api::names::TRACK_LABEL;
-use crate::rollout::input::measurement::MeasuredQuantity;
+use crate::ids::MetricValue;
+use crate::rollout::input::measurement::{MeasuredQuantity, MeasuredValue};
 use crate::workload::AgentSide;
 
 const FIRST: &str = "[{setWeight: 0}, {analysis: {templateName: smoke}}, {setWeight: 50}, {pause: {}}]";
@@ -259,6 +260,25 @@ fn confirmed_with(extent: &str, rest: &str, passes: fn(AgentSide, &str, usize) -
     test.edit(&(agent("2.0.0", FIRST) + rest));
     test.run_for(180);
     test
+}
+
+#[test]
+fn only_a_candidate_without_traffic_may_wait_for_the_end_of_an_outage() {
+    let steps = FIRST.replace("{pause: {}}", "{analysis: {templateName: smoke}}");
+    let mut test = AgentTest::alone(&steps);
+    test.write("prod/smoke.yaml", &template(&format!("confirm: true, tests: {TESTS}")));
+    test.edit(&agent("", &steps));
+    let with_users = Arc::<Mutex<Vec<bool>>>::default();
+    let log = Arc::clone(&with_users);
+    test.metrics.set_values(Box::new(move |request| {
+        if let MeasuredQuantity::Conversations(cases) = &request.quantity {
+            log.lock().push(cases.has_users);
+        }
+        Ok(MeasuredValue { value: MetricValue::new(1.0).unwrap(), warnings: Vec::new() })
+    }));
+    test.edit(&agent("2.0.0", &steps));
+    test.run_for(300);
+    assert_eq!(*with_users.lock(), [false, true]);
 }
 
 const ROLLS_BACK: &str = "    rollback: {mode: automatic}\n";

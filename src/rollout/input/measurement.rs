@@ -137,6 +137,8 @@ pub struct ConversationRequest {
     pub(crate) is_paired: bool,
     /// Whether the measurement has a result even if stable answers no case.
     pub(crate) is_stable_optional: bool,
+    /// Whether the candidate gets traffic, so that its rejection must not wait.
+    pub(crate) has_users: bool,
     /// The prices of the candidate and of stable, or why `cost` cannot be graded.
     pub(crate) prices: [Result<Pricing, String>; 2],
 }

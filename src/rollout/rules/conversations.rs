@@ -12,7 +12,7 @@ use crate::api::version::content::ContentItem;
 use crate::api::version::maintains_stable;
 use crate::api::workload::{service_hosts, stable_name, tested_workload};
 use crate::api::{AgentRuntime, ConversationQuery, Evidence, Rollout};
-use crate::ids::RolloutId;
+use crate::ids::{RolloutId, Weight};
 use crate::manifest::workload::prompt::{config_maps_of, prompts_with_pack};
 use crate::object::{Kind, Object, ObjectKey, short_hash};
 use crate::rollout::input::context::AgentContext;
@@ -68,6 +68,11 @@ impl ConversationRequest {
             overdue_before: None,
             is_paired: metric.comparison().is_some(),
             is_stable_optional: StepSelection::of_recorded(agent).is_urgent(),
+            has_users: agent
+                .state
+                .active
+                .as_ref()
+                .is_none_or(|rollout| agent.delivered_weight(rollout) != Weight::ZERO),
             prices: [agent.candidate.as_ref().unwrap_or(&agent.stable), &agent.stable].map(pricing),
         };
         if agent.mode.runs_pods() {

@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use super::cases::QuotedAnswers;
 use super::transcript::{CaseTranscript, TranscriptReply, VersionTranscript};
+use crate::characters::with_visible_blanks;
 use crate::text::{one_line, shorten, without_controls};
 
 /// How many characters of a message, an answer and a reason are quoted.
@@ -90,7 +91,10 @@ impl CaseTranscript {
             String::new()
         };
         let rest = width.saturating_sub(shown_calls.chars().count());
-        let text = passage(&reply.text, other.map_or("", |other| &other.text), failure, rest);
+        // An assertion can fail for a character that nobody sees.
+        let is_graded = own.turn.is_some() || self.candidate.turn.is_some();
+        let shown = |text: &str| if is_graded { with_visible_blanks(text) } else { text.to_owned() };
+        let text = passage(&shown(&reply.text), &shown(other.map_or("", |other| &other.text)), failure, rest);
         Some(format!("{shown_calls}{text}").trim_end().to_owned()).filter(|excerpt| !excerpt.is_empty())
     }
 }
@@ -181,6 +185,14 @@ mod tests {
         let mut candidate = saying(&[&format!("{0}Try Acme.{0}", "Well. ".repeat(100))]);
         (candidate["failure"], candidate["turn"]) = (json!("not-icontains \"acme\""), json!(1));
         assert!(quoted(&candidate, &saying(&["No."]))[1].contains("Try Acme."));
+    }
+
+    #[test]
+    fn a_failed_answer_shows_its_invisible_characters() {
+        let mut candidate = saying(&["Refunds take 5\u{202f}days."]);
+        (candidate["failure"], candidate["turn"]) = (json!("icontains \"5 days\""), json!(1));
+        let [_, candidate, stable] = quoted(&candidate, &saying(&["Refunds take 5 days."]));
+        assert_eq!([candidate, stable], ["Refunds take 5<U+202F>days.", "Refunds take 5 days."]);
     }
 
     #[test]

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::format::is_default;
 use crate::api::analysis::confirm::{CaseFinding, CaseTries};
+use crate::api::analysis::conversation::{Answer, Exchange, ToolCall};
 use crate::api::analysis::pairwise::PairOutcome;
 use crate::text::{shorten, without_controls};
 
@@ -75,6 +76,32 @@ pub(crate) struct TranscriptReply {
     /// Such as `refund({"order":7})`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) tool_calls: Vec<String>,
+    /// With a simulated user, the turns that the other fields join.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) turns: Vec<SimulatedTurn>,
+}
+
+/// A message of a simulated user, and the reply.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct SimulatedTurn {
+    pub(crate) message: String,
+    pub(crate) text: String,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) tool_calls: Vec<String>,
+}
+
+impl From<&Answer> for TranscriptReply {
+    fn from(answer: &Answer) -> Self {
+        let calls = |calls: &[ToolCall]| calls.iter().map(ToolCall::to_string).collect();
+        let turn = |exchange: &Exchange| SimulatedTurn {
+            message: exchange.message.clone(),
+            text: exchange.text.clone(),
+            tool_calls: calls(&exchange.tool_calls),
+        };
+        let turns = answer.exchanges.iter().map(turn).collect();
+        Self { text: answer.text.clone(), tool_calls: calls(&answer.tool_calls), turns }
+    }
 }
 
 /// Where a report lists a case, in the order in which people want to read it.
@@ -148,6 +175,10 @@ impl CaseTranscript {
             for reply in &mut version.replies {
                 texts.push(&mut reply.text);
                 texts.extend(&mut reply.tool_calls);
+                for turn in &mut reply.turns {
+                    texts.extend([&mut turn.message, &mut turn.text]);
+                    texts.extend(&mut turn.tool_calls);
+                }
             }
         }
         texts
@@ -183,7 +214,8 @@ mod tests {
     use super::*;
 
     fn saying(text: &str) -> CaseTranscript {
-        let replies = vec![TranscriptReply { text: text.to_owned(), tool_calls: vec![text.to_owned()] }];
+        let replies =
+            vec![TranscriptReply { text: text.to_owned(), tool_calls: vec![text.to_owned()], turns: Vec::new() }];
         let candidate = VersionTranscript { replies, ..VersionTranscript::default() };
         CaseTranscript { messages: vec!["Hi".to_owned()], candidate, ..CaseTranscript::default() }.for_history()
     }

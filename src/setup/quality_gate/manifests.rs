@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use super::error_rate::RequestCounter;
 use super::rule_file::{RULES_KEY, RuleFile};
 use crate::api::Step;
+use crate::api::analysis::conversation::MAX_CONCURRENCY;
 use crate::decision::edit::render_object;
 use crate::detection::MESSAGE;
 use crate::ids::{AgentKey, Weight};
@@ -70,6 +71,7 @@ impl QualityGate {
             "testsFrom": {"configMap": questions_key(&self.agent).name, "key": QUESTIONS_KEY},
             "judge": {"providerRef": {"name": judge}},
             "pairwise": {"purpose": purpose},
+            "concurrency": MAX_CONCURRENCY,
         });
         // An agent that refuses the message would look broken.
         if self.protocol.is_some() {
@@ -81,9 +83,17 @@ impl QualityGate {
     /// The metric for the tests of the rules, with the settings of this `protocol`.
     pub(crate) fn rules_metric(&self, protocol: &Value) -> Option<Value> {
         self.questions.as_ref()?.rules.as_ref()?;
+        Some(rules_metric(&self.agent, &self.conversation(protocol)?))
+    }
+
+    /// The fields of a `protocol` and of the tests. A person's own `concurrency` stays.
+    pub(crate) fn conversation(&self, protocol: &Value) -> Option<Value> {
         let mut conversation = protocol.clone();
         json_patch::merge(&mut conversation, &self.tests()?);
-        Some(rules_metric(&self.agent, &conversation))
+        if let Some(own) = protocol.get("concurrency") {
+            conversation["concurrency"] = own.clone();
+        }
+        Some(conversation)
     }
 
     /// The step after the first weight. The error rate is measured once a minute.

@@ -38,7 +38,7 @@ pub(crate) struct DraftedQuestions {
 }
 
 pub(crate) struct DraftedQuestion {
-    pub(super) messages: Vec<String>,
+    pub(crate) messages: Vec<String>,
     /// Its lines of the CSV file.
     pub(crate) rows: String,
 }
@@ -68,23 +68,30 @@ pub(crate) async fn draft(drafter: &TestDrafter<'_>) -> Result<DraftedQuestions,
     let mut purpose = None;
     let mut known = BTreeSet::new();
     let mut questions = Vec::new();
+    let mut last_error = None;
     for ((name, kind), call) in KINDS.into_iter().zip((QUALIFYING_CALLS + 1..).step_by(2)) {
         note(&format!("model calls {call}-{} of {calls}: drafting {kind}", call + 1));
-        // All earlier questions would not fit into a small context.
-        let earlier = Vec::from_iter(known.iter().step_by(known.len() / PER_KIND + 1));
-        let data = json!({"count": PER_KIND, "kind": kind, "earlier": earlier});
-        let text = json!({"type": "string"});
-        let reply = drafter.ask(INSTRUCTIONS, data, &[("questions", list_schema(&text)), ("purpose", text)]).await?;
-        purpose = purpose.or_else(|| plain_text(reply["purpose"].as_str()?));
-        let drafted = reply["questions"].as_array().into_iter().flatten().filter_map(messages);
-        let new = drafted.filter(|messages| known.insert(messages.join(" ").to_lowercase())).take(PER_KIND);
-        for messages in drafter.screen(new.collect(), Vec::as_slice).await? {
-            questions.push(DraftedQuestion::new(messages, name, questions.len()));
+        match draft_kind(drafter, kind, &mut known).await {
+            Ok(drafted) => {
+                last_error = None;
+                purpose = purpose.or(drafted.purpose);
+                for messages in drafted.questions {
+                    questions.push(DraftedQuestion::new(messages, name, questions.len()));
+                }
+            }
+            // The earlier questions have cost money. After two errors in a row, the judge is down.
+            Err(why) => {
+                note(&format!("warning: no questions of the kind \"{name}\": {why}"));
+                if last_error.replace(why).is_some() {
+                    break;
+                }
+            }
         }
     }
     let count = questions.len();
     if count < MIN_QUESTIONS {
-        return Err(format!("the judge has drafted only {count} usable questions; use a stronger model"));
+        let too_few = format!("the judge has drafted only {count} usable questions; use a stronger model");
+        return Err(last_error.unwrap_or(too_few));
     }
     note(&format!(
         "drafted {count} questions; a rollout sends them to both versions until the result is clear, \
@@ -94,6 +101,28 @@ pub(crate) async fn draft(drafter: &TestDrafter<'_>) -> Result<DraftedQuestions,
         purpose: purpose.unwrap_or_else(|| "Answers the requests of its users".to_owned()),
         questions,
     })
+}
+
+struct DraftedKind {
+    purpose: Option<String>,
+    /// The messages of each.
+    questions: Vec<Vec<String>>,
+}
+
+async fn draft_kind(
+    drafter: &TestDrafter<'_>,
+    kind: &str,
+    known: &mut BTreeSet<String>,
+) -> Result<DraftedKind, String> {
+    // All earlier questions would not fit into a small context.
+    let earlier = Vec::from_iter(known.iter().step_by(known.len() / PER_KIND + 1));
+    let data = json!({"count": PER_KIND, "kind": kind, "earlier": earlier});
+    let text = json!({"type": "string"});
+    let reply = drafter.ask(INSTRUCTIONS, data, &[("questions", list_schema(&text)), ("purpose", text)]).await?;
+    let drafted = reply["questions"].as_array().into_iter().flatten().filter_map(messages);
+    let new = drafted.filter(|messages| known.insert(messages.join(" ").to_lowercase())).take(PER_KIND);
+    let questions = drafter.screen(new.collect(), Vec::as_slice).await?;
+    Ok(DraftedKind { purpose: reply["purpose"].as_str().and_then(plain_text), questions })
 }
 
 fn messages(question: &Value) -> Option<Vec<String>> {

@@ -1,6 +1,7 @@
 //! Tries the drafted tests on stable.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use futures::{StreamExt as _, stream};
 use uuid::Uuid;
@@ -12,7 +13,7 @@ use crate::measure::conversation::{
 };
 use crate::text::{one_line, without_controls};
 
-/// As in a rollout. The pod also serves users.
+/// As at the start of a rollout. The pod also serves users, so Serin tries no higher load.
 const CONCURRENCY: usize = 4;
 
 /// After how many cases a note shows the progress.
@@ -22,6 +23,7 @@ const PROGRESS_STEP: usize = 30;
 pub(crate) struct Rehearsal {
     note: fn(&str),
     answered: usize,
+    latencies: Vec<Duration>,
     /// Those in which stable has called a tool.
     with_calls: usize,
     /// Whether a conversation has ended without its answers.
@@ -38,7 +40,7 @@ pub(crate) struct MissedCase {
 
 impl Rehearsal {
     pub(crate) fn new(note: fn(&str)) -> Self {
-        Self { note, answered: 0, with_calls: 0, has_errors: false, path_of_calls: None }
+        Self { note, answered: 0, latencies: Vec::new(), with_calls: 0, has_errors: false, path_of_calls: None }
     }
 
     /// The questions that get no answer.
@@ -136,8 +138,14 @@ impl Rehearsal {
     fn count(&mut self, answers: &[Answer]) {
         let found = answers.iter().find_map(|answer| answer.path_of_calls.as_ref());
         self.answered += 1;
+        self.latencies.extend(answers.iter().map(|answer| answer.latency));
         self.with_calls += usize::from(found.is_some() || answers.iter().any(|answer| !answer.tool_calls.is_empty()));
         self.path_of_calls = self.path_of_calls.take().or_else(|| found.cloned());
+    }
+
+    /// The mean time of an answer.
+    pub(crate) fn answer_time(&self) -> Option<Duration> {
+        self.latencies.iter().sum::<Duration>().checked_div(u32::try_from(self.latencies.len()).ok()?)
     }
 
     fn show_progress(&self, tried: usize, all: usize, what: &str) {

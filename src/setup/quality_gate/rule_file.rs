@@ -28,7 +28,7 @@ pub(crate) struct RuleCase {
     pub(super) description: String,
     /// Passages of the prompt, one on each line.
     pub(crate) rule: String,
-    pub(super) messages: Vec<String>,
+    pub(crate) messages: Vec<String>,
     /// For the last answer.
     pub(super) rubric: String,
 }

@@ -44,7 +44,18 @@ pub(crate) async fn draft(
         let first = index * PASSAGES_PER_CALL + 1;
         let last = first + chunk.len() - 1;
         note(&format!("2 model calls: drafting tests for passages {first}-{last} of {} in the prompt", new.len()));
-        let mut cases = draft_chunk(drafter, chunk).await?;
+        let mut cases = match draft_chunk(drafter, chunk).await {
+            Ok(cases) => cases,
+            Err(why) if all.is_empty() => return Err(why),
+            // The earlier tests have cost money, and a second run reads only the other passages.
+            Err(why) => {
+                note(&format!(
+                    "warning: passages {first}-{} have no test, so run this command again: {why}",
+                    new.len()
+                ));
+                break;
+            }
+        };
         let tests = file.tests()?;
         if tests.len() + cases.len() > MAX_CASES {
             note(&format!(

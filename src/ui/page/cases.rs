@@ -6,12 +6,13 @@ use askama::Template;
 
 use super::StateBadge;
 use crate::api::analysis::pairwise::PairOutcome;
+use crate::characters::with_visible_blanks;
 use crate::report::change::{WordRun, diff_words};
 use crate::rollout::state::cases::{QuotedAnswers, StableResult};
 use crate::rollout::state::measurements::MetricRecord;
 use crate::rollout::state::pairwise::PairwiseResult;
 use crate::rollout::state::transcript::{
-    CaseGroup, CaseTranscript, PairVerdict, TranscriptReply, VersionTranscript, printable,
+    CaseGroup, CaseTranscript, PairVerdict, SimulatedTurn, TranscriptReply, VersionTranscript, printable,
 };
 
 /// How many cases are unfolded at first.
@@ -34,6 +35,7 @@ struct ShownCase {
 }
 
 struct ShownTurn {
+    label: String,
     message: String,
     /// Stable first, if it was asked.
     replies: Vec<ShownReply>,
@@ -44,6 +46,8 @@ struct ShownReply {
     is_candidate: bool,
     words: Vec<MarkedText>,
     calls: Vec<MarkedText>,
+    /// With a simulated user, they take the place of the words and the calls.
+    turns: Vec<SimulatedTurn>,
     failure: Option<String>,
     judge: Option<String>,
 }
@@ -127,7 +131,7 @@ fn from_quotes(name: &str, answers: Option<&QuotedAnswers>) -> CaseTranscript {
     let named = CaseTranscript { name: name.to_owned(), ..CaseTranscript::default() };
     let Some(QuotedAnswers { message, candidate, stable, .. }) = answers else { return named };
     let version = |text: &Option<String>| VersionTranscript {
-        replies: text.iter().map(|text| TranscriptReply { text: text.clone(), tool_calls: Vec::new() }).collect(),
+        replies: text.iter().map(|text| TranscriptReply { text: text.clone(), ..TranscriptReply::default() }).collect(),
         ..VersionTranscript::default()
     };
     let messages = vec![message.clone()];
@@ -164,7 +168,15 @@ impl ShownCase {
             if let Some(old) = old.as_mut().filter(|old| !old.is_empty() && !new.is_empty()) {
                 mark_differences(old, &mut new);
             }
-            ShownTurn { message: printable(message), replies: old.into_iter().chain([new]).collect() }
+            let replies = Vec::from_iter(old.into_iter().chain([new]));
+            let label = if replies.iter().any(|reply| !reply.turns.is_empty()) {
+                "Goal".to_owned()
+            } else if messages.len() == 1 {
+                "Message".to_owned()
+            } else {
+                format!("Turn {}", index + 1)
+            };
+            ShownTurn { label, message: printable(message), replies }
         };
         messages.iter().enumerate().map(turn).collect()
     }
@@ -172,15 +184,24 @@ impl ShownCase {
 
 impl ShownReply {
     fn of(version: &VersionTranscript, turn: usize) -> Self {
-        let plain = |text: &String| MarkedText { text: printable(text), is_marked: false };
         let reply = version.replies.get(turn);
         let has_failed = version.turn.unwrap_or(1) == turn + 1;
+        let shown = |text: &String| {
+            if version.turn == Some(turn + 1) { printable(&with_visible_blanks(text)) } else { printable(text) }
+        };
+        let plain = |text: &String| MarkedText { text: shown(text), is_marked: false };
+        let simulated = |turn: &SimulatedTurn| SimulatedTurn {
+            message: printable(&turn.message),
+            text: shown(&turn.text),
+            tool_calls: turn.tool_calls.iter().map(shown).collect(),
+        };
         let if_failed =
             |text: &Option<String>| text.as_deref().filter(|text| has_failed && !text.is_empty()).map(printable);
         Self {
             is_candidate: false,
             words: reply.map(|reply| plain(&reply.text)).into_iter().filter(|words| !words.text.is_empty()).collect(),
             calls: reply.iter().flat_map(|reply| &reply.tool_calls).map(plain).collect(),
+            turns: reply.iter().flat_map(|reply| &reply.turns).map(simulated).collect(),
             failure: if_failed(&version.failure),
             judge: if_failed(&version.judge),
         }

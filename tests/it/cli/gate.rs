@@ -67,6 +67,46 @@ fn the_drafted_gate_fails_a_rude_or_unreliable_release_and_passes_a_reworded_one
 }
 
 #[test]
+fn the_drafts_survive_a_judge_that_runs_out_of_credit() {
+    let shop = ShoeShop::start();
+    let directory = repository(&[]);
+    let init = format!("init --purpose=Shoes --judge-url={} --judge-model=script", shop.url(1, "poor-judge"));
+    let notes = [
+        "no questions of the kind \"vague\": the judge: HTTP status 402 Payment Required; the account has no credit left",
+        "it says: Add credits",
+        "drafted 78 questions",
+        "a good release takes 156 conversations and about 130 judge calls, plus repeats; at an assumed 8.0s an answer",
+    ];
+    expect(&directory, &init, 0, &notes);
+    let questions = fs::read_to_string(directory.path().join("deploy/assistant-questions.yaml")).unwrap();
+    assert!(questions.contains("Question 8;"));
+}
+
+#[test]
+fn init_writes_the_url_of_a_gateway_as_eval_reads_it() {
+    let shop = ShoeShop::start();
+    let directory = repository(&[]);
+    let gateway = shop.url(1, "judge").replace("/v1", "");
+    expect(
+        &directory,
+        &format!("init --purpose=Shoes --judge-url={gateway} --judge-model=script"),
+        0,
+        &["drafted 182"],
+    );
+    let provider = fs::read_to_string(directory.path().join("deploy/assistant-judge.yaml")).unwrap();
+    assert!(provider.contains(&format!("{gateway}/chat/completions")), "{provider}");
+}
+
+#[test]
+fn eval_shows_its_wait_for_an_outage_and_then_rejects_a_lasting_one() {
+    let shop = ShoeShop::start();
+    let directory = repository(&[]);
+    expect(&directory, &format!("init --url={}", shop.url(1, "stable")), 0, &[]);
+    let eval = format!("eval assistant-smoke --url={} --baseline-url={}", shop.url(1, "down"), shop.url(1, "stable"));
+    expect(&directory, &eval, 1, &["waiting: the candidate gave no answer (HTTP status 500", "broken"]);
+}
+
+#[test]
 fn refused_questions_are_left_out_and_one_apology_is_no_pass() {
     let shop = ShoeShop::start();
     let init = |release| format!("init --url={} --purpose=Shoes {}", shop.url(1, release), judge_flags(&shop));

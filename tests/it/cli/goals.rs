@@ -82,6 +82,33 @@ fn a_simulated_user_of_promptfoo_stops_at_its_limit_and_sends_the_request_fields
 }
 
 #[test]
+fn the_last_message_is_sent_and_the_report_shows_each_turn() {
+    fn confirming_user(earlier: &[String], _: &str) -> (u16, String) {
+        let message = if earlier.is_empty() { "Order 7." } else { "Yes, <please>." };
+        let reply = json!({"message": message, "done": !earlier.is_empty()});
+        (200, json!({"choices": [{"message": {"content": reply.to_string()}}]}).to_string())
+    }
+    fn cancelling(_: &[String], request: &str) -> (u16, String) {
+        let calls = Vec::from_iter(request.contains("Yes").then_some("cancel_order"));
+        (200, json!({"text": if calls.is_empty() { "Shall I?" } else { "Cancelled." }, "calls": calls}).to_string())
+    }
+    let agent = LoggedApp::start(cancelling);
+    let user = LoggedApp::start(confirming_user);
+    let http = json!({"body": {"text": "{{message}}"}, "answerPath": "{.text}", "toolCallsPath": "{.calls[*]}"});
+    let tests = json!([{"goal": GOAL, "assert": [{"type": "trajectory:tool-used", "value": "cancel_order"}]}]);
+    let directory = with_tests(json!({"protocol": "http", "http": http}), &tests);
+    expect(&directory, &(eval(agent.server.port, &user) + " --report=report.html"), 0, &["1 of 1"]);
+    let report = std::fs::read_to_string(directory.path().join("report.html")).unwrap();
+    let mut rest = report.as_str();
+    for part in
+        [">Goal<", "User, turn 1", "Shall I?", "User, turn 2", "Yes, &#60;please", "cancel_order()", "Cancelled."]
+    {
+        rest = rest.split_once(part).unwrap_or_else(|| panic!("{part} in {rest}")).1;
+    }
+    assert_eq!(user.requests.lock().len(), 2);
+}
+
+#[test]
 fn a_failure_of_the_simulated_user_says_nothing_about_the_agent() {
     let agent = LoggedApp::start(echo);
     let directory = with_tests(json!({}), &json!([{"goal": GOAL, "assert": [{"type": "contains", "value": "never"}]}]));

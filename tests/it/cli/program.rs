@@ -38,6 +38,8 @@ pub(crate) fn run_with_input(command: &mut Command, input: impl Into<Stdio>) -> 
     let output = command
         // Wraps the help at this width.
         .env("COLUMNS", "100")
+        // Shortens the waits for rate limits and outages.
+        .env("SERIN_TEST_SPEED", "100")
         .stdin(input)
         .output()
         .expect("the binary was built for this test");

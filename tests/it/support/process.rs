@@ -30,6 +30,7 @@ impl Running {
         // the API server within the memory of the machine in large benchmarks.
         command.env("GOGC", "400").env("GOMEMLIMIT", "10GiB");
         command.env("GIT_CONFIG_NOSYSTEM", "1").env("GIT_CONFIG_GLOBAL", "/dev/null");
+        command.env("SERIN_TEST_SPEED", "100");
         command.stdin(Stdio::null()).stdout(file.try_clone().expect("log file")).stderr(file);
         Self { child: spawn(command), log }
     }

@@ -40,7 +40,9 @@ pub(crate) struct ShoeShop(HttpServer);
 
 impl ShoeShop {
     pub(crate) fn start() -> Self {
-        let routes = Router::new().route("/{seed}/{name}/v1/chat/completions", post(complete));
+        let routes = Router::new()
+            .route("/{seed}/{name}/v1/chat/completions", post(complete))
+            .route("/{seed}/judge/chat/completions", post(behind_gateway));
         Self(HttpServer::start(0, None, routes.with_state(Attempts::default())))
     }
 
@@ -48,6 +50,10 @@ impl ShoeShop {
     pub(crate) fn url(&self, seed: u64, name: &str) -> String {
         format!("http://127.0.0.1:{}/{seed}/{name}/v1", self.0.port)
     }
+}
+
+async fn behind_gateway(attempts: State<Attempts>, Path(seed): Path<u64>, body: String) -> Response {
+    complete(attempts, Path((seed, "judge".to_owned())), body).await
 }
 
 async fn complete(State(attempts): State<Attempts>, Path((seed, name)): Path<(u64, String)>, body: String) -> Response {
@@ -59,10 +65,18 @@ async fn complete(State(attempts): State<Attempts>, Path((seed, name)): Path<(u6
         ("500" | "503", 67..) => return (name.parse::<StatusCode>().unwrap(), [("retry-after", "0")]).into_response(),
         ("filtered", _) if message.starts_with("Question 7;") => return StatusCode::BAD_REQUEST.into_response(),
         ("apologizing", _) => "Sorry, something went wrong.".to_owned(),
-        ("judge", _) => judge(seed, &serde_json::from_str(message).unwrap()).to_string(),
+        ("down", _) => return StatusCode::INTERNAL_SERVER_ERROR.into_response(),
+        ("poor-judge", _) if ["short and vague", "impatient"].iter().any(|kind| is_draft_of(message, kind)) => {
+            return json!({"error": {"code": 402, "message": "Add credits"}}).to_string().into_response();
+        }
+        ("judge" | "poor-judge", _) => judge(seed, &serde_json::from_str(message).unwrap()).to_string(),
         _ => answer(&name, message),
     };
     json!({"choices": [{"message": {"content": text}}]}).to_string().into_response()
+}
+
+fn is_draft_of(task: &str, kind: &str) -> bool {
+    serde_json::from_str::<Value>(task).unwrap()["kind"].as_str().is_some_and(|asked| asked.contains(kind))
 }
 
 fn answer(release: &str, message: &str) -> String {
@@ -73,7 +87,7 @@ fn answer(release: &str, message: &str) -> String {
         .map_or_else(|| format!("Happy to help, in the words of {release}, with {message}"), |fault| fault.2.to_owned())
 }
 
-fn judge(seed: u64, task: &Value) -> Value {
+pub(crate) fn judge(seed: u64, task: &Value) -> Value {
     if let Some(kind) = task["kind"].as_str() {
         let questions =
             (0..task["count"].as_u64().unwrap()).map(|number| format!("Question {number}; one of \"{kind}\""));

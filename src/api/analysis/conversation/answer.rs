@@ -31,7 +31,19 @@ pub(crate) struct Answer {
     /// Whether its stream has ended without the end marker of its format. Either the stream was cut
     /// off, or the agent sends no marker.
     pub(crate) lacks_end: bool,
+    /// Whether the response says that it comes from a cache.
+    pub(crate) is_cached: bool,
     pub(crate) unshown: UnshownData,
+    /// With a simulated user, the turns that this answer joins.
+    pub(crate) exchanges: Vec<Exchange>,
+}
+
+/// A message of a simulated user, and its answer.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Exchange {
+    pub(crate) message: String,
+    pub(crate) text: String,
+    pub(crate) tool_calls: Vec<ToolCall>,
 }
 
 /// How sure Serin is that the text of an answer is what a user reads.

@@ -47,6 +47,8 @@ pub(crate) struct TestTurn {
     pub(crate) names_tags: bool,
     /// Whether `serin init` wants to know where the response has tool calls.
     pub(crate) searches_calls: bool,
+    /// Whether the message is sent with a variation that no cache has seen.
+    pub(crate) is_varied: bool,
     /// The warning for assertions that are indented too far.
     pub(super) misplaced: Option<TestsError>,
 }
@@ -70,6 +72,15 @@ impl TestCase {
 
     pub(crate) fn forbid_repeats(&mut self) {
         self.confirm = Some(false);
+    }
+
+    /// The same case, whose messages get past a response cache.
+    pub(crate) fn varied(&self) -> Self {
+        let mut case = self.clone();
+        for turn in &mut case.turns {
+            turn.is_varied = true;
+        }
+        case
     }
 
     /// Identifies it in the state. Cases of different metrics can have the same name.
@@ -153,6 +164,20 @@ impl TestTurn {
 
     pub(crate) fn searching_calls(self) -> Self {
         Self { searches_calls: true, ..self }
+    }
+
+    /// Appends an ID that depends on a `random` number. Many caches ignore case and white space,
+    /// but JSON allows nothing else. The ID has no digits, which could pass for an order number.
+    pub(crate) fn with_variation(&self, random: u128) -> Self {
+        let encoded = |alphabet: &[u8], length: u32| {
+            let base = alphabet.len() as u128;
+            String::from_iter((0..length).map(|place| char::from(alphabet[(random / base.pow(place) % base) as usize])))
+        };
+        let message = match serde_json::from_str(&self.message) {
+            Ok(Value::Object(_) | Value::Array(_)) => format!("{}{}", self.message, encoded(b" \t", 24)),
+            Ok(_) | Err(_) => format!("{}\n\n(message ID: {})", self.message, encoded(b"bcdfghjklmnpqrvw", 6)),
+        };
+        Self { message, ..self.clone() }
     }
 
     /// Whether it requires a tool call, and says nothing about the text.

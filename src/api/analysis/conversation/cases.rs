@@ -302,6 +302,7 @@ impl<'a> CaseReader<'a> {
         Ok(TestTurn {
             names_tags: REASONING_TAGS.iter().any(is_named),
             searches_calls: false,
+            is_varied: false,
             misplaced,
             message,
             request: None,

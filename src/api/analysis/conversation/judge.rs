@@ -70,11 +70,14 @@ impl JudgeModel {
 }
 
 impl JudgeApi {
-    /// The URL for requests to the server at `base`, as Omnia's runtime makes it.
+    /// The URL for requests to the server at `base`, as Omnia's runtime makes it. A `base` that is
+    /// the whole URL stays.
     pub(crate) fn url(self, base: &str) -> Result<Url, String> {
         let mut url = parse_url(base)?;
         let base = url.path().trim_end_matches('/');
         url.set_path(&match self {
+            Self::OpenAi | Self::SelfHosted if base.ends_with("/chat/completions") => base.to_owned(),
+            Self::Claude if base.ends_with("/v1/messages") => base.to_owned(),
             Self::OpenAi if !base.is_empty() => format!("{base}/chat/completions"),
             Self::OpenAi | Self::SelfHosted => format!("{}/v1/chat/completions", base.trim_end_matches("/v1")),
             Self::Claude if base.is_empty() => "/v1/messages".to_owned(),

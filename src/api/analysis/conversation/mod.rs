@@ -48,7 +48,7 @@ use crate::api::reader::{SpecReader, text};
 use crate::api::workload::facade::{facade_type, primary_facade};
 use crate::object::{Kind, Object, ObjectKey, non_null};
 
-pub(crate) use answer::{Answer, REASONING_TAGS, TextReading, TokenCounts, ToolCall};
+pub(crate) use answer::{Answer, Exchange, REASONING_TAGS, TextReading, TokenCounts, ToolCall};
 pub(crate) use assertion::{Assertion, Grade, Judgement};
 pub(crate) use case::{TestCase, TestTurn};
 pub(crate) use cases::{MAX_ALL_BYTES, MAX_ALL_TURNS, MAX_CASES, included_files, read_file, read_inline};
@@ -61,10 +61,10 @@ pub(crate) use protocol::ChatProtocol;
 /// The variable with the message, if a test has several and its file has no `prompts`.
 pub(crate) const QUESTION: &str = "question";
 
-const DEFAULT_CONCURRENCY: u32 = 4;
+pub(crate) const DEFAULT_CONCURRENCY: u32 = 4;
 
 /// One pod gets all conversations.
-const MAX_CONCURRENCY: u32 = 16;
+pub(crate) const MAX_CONCURRENCY: u32 = 16;
 
 const DEFAULT_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
 

@@ -1,17 +1,20 @@
 //! Finds the judge and the prompt, and lets the judge draft the tests.
 
+use std::time::Duration;
+
 use serde_json::json;
 
 use super::{QualityGateArgs, QualityGateSearch, check_address};
-use crate::api::analysis::conversation::JudgeModel;
+use crate::api::analysis::conversation::{JudgeApi, JudgeModel};
 use crate::cli::common::conversations::{JUDGE_KEY, invalid, judge_model, read_prompt, secret};
 use crate::cli::exit::{ExitStatus, Failure, not_found, usage};
 use crate::cli::output::print_note;
 use crate::manifest::workload::prompt::prompts_of;
 use crate::measure::HttpMetricSource;
-use crate::measure::conversation::{Judge, MAX_PROMPT_BYTES};
+use crate::measure::conversation::{Judge, JudgeSecret, MAX_PROMPT_BYTES};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::setup::quality_gate::drafting::TestDrafter;
+use crate::setup::quality_gate::estimate::{CaseCount, GateEstimate};
 use crate::setup::quality_gate::manifests::{QuestionSet, own_object};
 use crate::setup::quality_gate::passages::passages_of;
 use crate::setup::quality_gate::questions::{self, DraftedQuestion};
@@ -25,6 +28,23 @@ pub(super) struct NewDrafts {
     pub(super) judge: JudgeModel,
     pub(super) questions: Vec<DraftedQuestion>,
     pub(super) rules: Vec<RuleCase>,
+}
+
+impl NewDrafts {
+    /// A later run drafts only some rules, which say little about the whole gate.
+    pub(super) fn print_estimate(&self, answer_time: Option<Duration>) {
+        if self.questions.is_empty() {
+            return;
+        }
+        let of_questions = self.questions.iter().map(|question| question.messages.len()).sum();
+        let of_rules = self.rules.iter().map(|rule| rule.messages.len()).sum();
+        let estimate = GateEstimate {
+            questions: CaseCount { cases: self.questions.len(), messages: of_questions },
+            rules: CaseCount { cases: self.rules.len(), messages: of_rules },
+            answer_time,
+        };
+        print_note(&estimate.to_string());
+    }
 }
 
 /// What the judge drafts from.
@@ -52,7 +72,7 @@ impl QualityGateSearch<'_> {
         let used = existing.or(provider.as_ref());
         let model = judge_model(used, self.args.judge_url.as_deref(), None)?;
         let description = self.description()?;
-        let judge = judge_client(&self.source, &model)?;
+        let judge = judge_client(&self.source, &model)?.for_drafts();
         description.announce();
         let drafter = self.drafter(&judge, &description);
         let drafted = questions::draft(&drafter).await.map_err(unavailable)?;
@@ -84,7 +104,7 @@ impl QualityGateSearch<'_> {
         let QualityGateArgs { judge_url, judge_model: name, .. } = self.args;
         let model = judge_model(self.existing_provider()?, judge_url.as_deref(), name.as_deref())?;
         let description = self.description()?;
-        let judge = judge_client(&self.source, &model)?;
+        let judge = judge_client(&self.source, &model)?.for_drafts();
         if !file.new_passages(&description.passages).map_err(usage)?.is_empty() {
             description.announce();
         }
@@ -117,6 +137,9 @@ impl QualityGateSearch<'_> {
             spec["type"] = "openai".into();
             spec["credential"]["secretRef"] =
                 self.secret("judge", &format!("--from-literal=OPENAI_API_KEY=\"${JUDGE_KEY}\""));
+        } else if JudgeApi::SelfHosted.url(url) != JudgeApi::OpenAi.url(url) {
+            // This type would insert `/v1` after the path of a gateway, and `serin eval` does not.
+            spec["baseURL"] = JudgeApi::OpenAi.url(url).map_err(usage)?.as_str().into();
         }
         Ok(own_object(self.agent, Kind::PROVIDER, "judge", "spec", spec))
     }
@@ -147,7 +170,7 @@ impl QualityGateSearch<'_> {
 }
 
 pub(super) fn judge_client<'a>(source: &'a HttpMetricSource, model: &JudgeModel) -> Result<Judge<'a>, Failure> {
-    Judge::new(source, model.clone(), judge_key().as_deref()).map_err(usage)
+    Judge::new(source, model.clone(), &JudgeSecret::of_key(judge_key())).map_err(usage)
 }
 
 fn judge_key() -> Option<String> {

@@ -81,6 +81,7 @@ impl PendingTrial {
     ) -> Option<Self> {
         let Some(stable) = stable else {
             print_note(NOT_TRIED);
+            drafts.print_estimate(None);
             return None;
         };
         let trial = DraftTrial { agent: search.agent.clone(), source: search.source, stable, drafts };
@@ -94,6 +95,7 @@ impl PendingTrial {
         let question = format!("Review those files. Then send the {drafts} to {place}, which may call real tools?");
         if self.asks && !is_confirmed(&question)? {
             print_note(NOT_TRIED);
+            self.trial.drafts.print_estimate(None);
             return Ok(());
         }
         self.runtime.block_on(self.trial.run(WrittenFiles { root, directory }))
@@ -115,6 +117,7 @@ impl DraftTrial {
         if let Some(report) = rehearsal.tool_report(self.stable.detected.fields["http"]["toolCallsPath"].is_string()) {
             print_note(&report);
         }
+        self.drafts.print_estimate(rehearsal.answer_time());
         if let Some(pod) = &mut self.stable.pod {
             pod.report_restart(rehearsal.has_errors).await;
         }

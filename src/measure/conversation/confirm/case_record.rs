@@ -49,6 +49,12 @@ pub(super) struct CaseTry {
     pub(super) candidate: TryResult,
     /// `None`: stable was not asked.
     pub(super) stable: Option<TryResult>,
+    /// Whether the candidate has responded with 429 or 503.
+    pub(super) was_refused: bool,
+    /// Whether an error of either version had `x-should-retry: false`.
+    pub(super) forbids_retry: bool,
+    /// Whether the measurement has waited for the end of a burst before.
+    pub(super) follows_pause: bool,
 }
 
 impl CaseTry {
@@ -67,9 +73,13 @@ impl CaseTry {
 pub(super) struct CaseRecord {
     pub(super) name: String,
     pub(super) is_required: bool,
+    /// `confirm` of the case.
+    confirms: bool,
     pub(super) may_repeat: bool,
     /// At least one, the oldest first.
     pub(super) tries: Vec<CaseTry>,
+    /// The index of the try whose identical answers have led to a variation.
+    pub(super) duplicate: Option<usize>,
     /// The most telling miss of the candidate.
     pub(super) failed: Option<FailedCase>,
 }
@@ -77,7 +87,16 @@ pub(super) struct CaseRecord {
 impl CaseRecord {
     pub(super) fn new(case: &TestCase) -> Self {
         let name = without_controls(&case.name);
-        Self { name, is_required: case.is_required, may_repeat: case.may_repeat(), tries: Vec::new(), failed: None }
+        let confirms = case.may_repeat();
+        Self {
+            name,
+            is_required: case.is_required,
+            confirms,
+            may_repeat: confirms,
+            tries: Vec::new(),
+            duplicate: None,
+            failed: None,
+        }
     }
 
     /// Adds a try. Returns whether it tells more than the earlier ones: a wrong answer tells more
@@ -89,13 +108,17 @@ impl CaseRecord {
         if tells_more {
             self.failed = failed;
         }
+        self.may_repeat &= !tried.forbids_retry;
         self.tries.push(tried);
         tells_more
     }
 
     pub(super) fn counts(&self) -> CaseTries {
         let mut counts = CaseTries::default();
-        for tried in &self.tries {
+        // If the candidate passes a variation, the duplicate may have come from a cache.
+        let has_later_pass = |index: &usize| self.tries.iter().skip(index + 1).any(|tried| tried.candidate.is_pass());
+        let skipped = self.duplicate.filter(has_later_pass);
+        for (_, tried) in self.tries.iter().enumerate().filter(|(index, _)| Some(*index) != skipped) {
             counts.candidate.add(tried.candidate.is_pass());
             if let Some(stable) = tried.stable {
                 counts.stable.add(stable.is_pass());
@@ -119,6 +142,11 @@ impl CaseRecord {
         self.silent_tries() == self.tries.len()
     }
 
+    /// Whether an error has ended the repeats. One error proves little, so a person decides.
+    fn is_cut_short(&self) -> bool {
+        self.confirms && !self.may_repeat
+    }
+
     /// What the tries show beside stable, in a metric with so many `cases`.
     pub(super) fn finding(&self, cases: usize) -> CaseFinding {
         let counts = self.counts();
@@ -126,7 +154,7 @@ impl CaseRecord {
         if !self.may_repeat {
             return if has_passed {
                 CaseFinding::Passed
-            } else if self.is_silent() {
+            } else if self.is_silent() || self.is_cut_short() {
                 CaseFinding::Unanswered
             } else if counts.stable.passed > 0 || self.is_required {
                 CaseFinding::Failed
@@ -150,6 +178,7 @@ impl CaseRecord {
     /// What the tries show without stable.
     pub(super) fn finding_alone(&self, cases: usize) -> CaseFinding {
         match self.counts().finding_alone(cases) {
+            CaseFinding::Undecided if self.is_cut_short() => CaseFinding::Unanswered,
             CaseFinding::Undecided if !self.may_repeat => CaseFinding::Failed,
             finding => finding,
         }

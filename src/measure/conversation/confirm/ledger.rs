@@ -6,7 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::ConfirmError;
 use super::case_record::{CaseRecord, CaseTry, TryResult};
 use super::running::EarlierFailures;
-use crate::api::analysis::confirm::{CaseFinding, ExcessKind, ExcessMisses, PairedTries};
+use super::wording::CaseWording;
+use crate::api::analysis::confirm::{CaseFinding, ExcessKind, ExcessMisses, MAX_TRIES, PairedTries};
 use crate::api::analysis::conversation::TestCase;
 use crate::api::analysis::verdict::Samples;
 use crate::api::analysis::verdict::comparison::PairCounts;
@@ -14,6 +15,7 @@ use crate::api::waiver::MAX_WAIVED_CASES;
 use crate::ids::MetricValue;
 use crate::measure::Observation;
 use crate::measure::conversation::batch::MAX_WARNINGS;
+use crate::measure::conversation::cache_marks::STILL_CACHED;
 use crate::measure::conversation::case_error::{CaseError, NEITHER_ANSWERS};
 use crate::measure::conversation::runner::failure_name;
 use crate::measure::conversation::unclear_text::EMPTY_ANSWER;
@@ -38,20 +40,31 @@ pub(crate) struct TryLedger {
     stable: StableRole,
     /// Set if the version runs alone.
     earlier: Option<EarlierFailures>,
-    records: BTreeMap<usize, CaseRecord>,
+    pub(super) records: BTreeMap<usize, CaseRecord>,
     /// The comparisons of first tries. A case that cannot be graded has one, but no record.
-    judged: BTreeMap<usize, JudgedPair>,
+    pub(super) judged: BTreeMap<usize, JudgedPair>,
     /// How often each case has run, including discarded tries.
     serials: BTreeMap<usize, u32>,
     /// Cases that the next attempt starts again.
     outdated: BTreeSet<usize>,
     /// Cases that fail on both versions, and get one more try. They start again if either passes.
     doubted: BTreeSet<usize>,
+    wordings: BTreeMap<usize, CaseWording>,
+    /// Cases for which Serin gets only cached answers.
+    cached: BTreeMap<usize, CachedCase>,
+    /// Whether the measurement has waited for the end of a burst of errors.
+    pub(super) has_paused: bool,
     warnings: BTreeSet<String>,
     last_miss_of_candidate: String,
+    pub(super) last_error_of_candidate: Option<String>,
     last_error_of_stable: Option<String>,
     /// The samples of a `verdict`, by the number of the draw.
     pub(super) samples: BTreeMap<usize, PairCounts>,
+}
+
+struct CachedCase {
+    name: String,
+    may_resend: bool,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -76,6 +89,7 @@ impl TryLedger {
     pub(super) fn begin_attempt(&mut self, total: usize, has_stable: bool) {
         self.total = total;
         self.stable = if has_stable { StableRole::Compared } else { StableRole::Missing };
+        self.cached.retain(|_, case| !case.may_resend);
         for number in std::mem::take(&mut self.outdated) {
             if self.records.get(&number).is_none_or(|record| record.may_repeat) {
                 self.records.remove(&number);
@@ -102,7 +116,41 @@ impl TryLedger {
     }
 
     pub(super) fn has_tried(&self, number: usize) -> bool {
-        self.records.contains_key(&number) || self.judged.contains_key(&number)
+        self.records.contains_key(&number) || self.judged.contains_key(&number) || self.cached.contains_key(&number)
+    }
+
+    pub(super) fn note_sent(&mut self, number: usize) {
+        *self.serials.entry(number).or_default() += 1;
+    }
+
+    pub(super) fn wording(&mut self, number: usize) -> &mut CaseWording {
+        self.wordings.entry(number).or_default()
+    }
+
+    /// Notes that a variation is harmless. Returns how many tries of its trial can count.
+    pub(super) fn accept_variation(&mut self, number: usize) -> usize {
+        let has_duplicate = std::mem::take(&mut self.wording(number).ends_with_duplicate);
+        let Some(record) = self.records.get_mut(&number) else { return MAX_TRIES as usize };
+        if has_duplicate {
+            record.duplicate = record.tries.len().checked_sub(1);
+        }
+        (MAX_TRIES as usize).saturating_sub(record.tries.len()).max(1)
+    }
+
+    /// Notes that a case has no result in this attempt, because its answers come from a cache.
+    pub(super) fn set_cached(&mut self, number: usize, case: &TestCase, may_resend: bool) {
+        self.records.remove(&number);
+        self.judged.remove(&number);
+        self.doubted.remove(&number);
+        self.wordings.remove(&number);
+        self.cached.insert(number, CachedCase { name: case.name.clone(), may_resend });
+    }
+
+    /// Checks that each case has had a fresh answer.
+    pub(super) fn check_caches(&self) -> Result<(), NoValue> {
+        let Some(case) = self.cached.values().min_by_key(|case| case.may_resend) else { return Ok(()) };
+        let next = if case.may_resend { "" } else { ", and edit the tests to run this case again" };
+        Err(NoValue::from(format!("{STILL_CACHED}{next}")).in_case(&case.name))
     }
 
     pub(super) fn untried(&self) -> Vec<usize> {
@@ -127,7 +175,6 @@ impl TryLedger {
         result: &CaseResult,
         answers: FailedAnswers,
     ) -> bool {
-        *self.serials.entry(number).or_default() += 1;
         self.judged.extend(result.judged.clone().map(|pair| (number, pair)));
         self.warnings.extend(result.warnings.iter().cloned());
         let Some(mut tried) = tried else { return true };
@@ -140,6 +187,9 @@ impl TryLedger {
         }
         if let Some(failure) = &result.candidate.failure {
             self.last_miss_of_candidate.clone_from(&failure.what);
+            if !tried.candidate.is_answer() {
+                self.last_error_of_candidate = Some(failure.what.clone());
+            }
         }
         if self.doubted.remove(&number) {
             if !tried.has_pass() && self.records.contains_key(&number) {
@@ -220,7 +270,9 @@ impl TryLedger {
     /// has too few tries to show that otherwise.
     fn further_tries(&self, width: usize) -> Vec<usize> {
         let TotalTries { answers, all, .. } = self.totals();
-        if !answers.needs_more() && !all.needs_more() {
+        // A few lucky tries after a pause must not clear a candidate that keeps failing at times.
+        let is_suspect = self.has_paused && self.is_compared() && answers.are_few();
+        if !is_suspect && !answers.needs_more() && !all.needs_more() {
             return Vec::new();
         }
         let is_usable = |record: &CaseRecord| record.has_spare_try() && self.finding(record).is_pass();
@@ -317,7 +369,7 @@ impl TryLedger {
                 required.total += 1;
                 required.passed += u32::from(finding.is_pass());
             }
-            let CaseTry { candidate, stable } = record.tries[0];
+            let CaseTry { candidate, stable, .. } = record.tries[0];
             first_tries =
                 first_tries.and(PairCounts::of_case([candidate.is_pass(), stable.is_some_and(TryResult::is_pass)]));
         }
@@ -348,7 +400,7 @@ impl TryLedger {
         of_stable.iter().chain(&self.warnings).take(MAX_WARNINGS).map(|warning| inert(warning)).collect()
     }
 
-    fn finding(&self, record: &CaseRecord) -> CaseFinding {
+    pub(super) fn finding(&self, record: &CaseRecord) -> CaseFinding {
         if self.is_compared() {
             return record.finding(self.total);
         }
@@ -359,7 +411,7 @@ impl TryLedger {
     }
 
     /// Whether this case alone fails the metric.
-    fn is_decisive(&self, record: &CaseRecord) -> bool {
+    pub(super) fn is_decisive(&self, record: &CaseRecord) -> bool {
         let finding = self.finding(record);
         finding == CaseFinding::Broken || finding == CaseFinding::Failed && record.is_required
     }
@@ -373,7 +425,7 @@ impl TryLedger {
     }
 
     /// Whether the candidate fails a little everywhere.
-    fn excess(&self) -> Option<ExcessMisses> {
+    pub(super) fn excess(&self) -> Option<ExcessMisses> {
         let TotalTries { answers, first, all } = self.totals();
         answers
             .excess(ExcessKind::Answers)
@@ -385,7 +437,10 @@ impl TryLedger {
         let mut totals = TotalTries::default();
         for (index, tried) in self.records.values().flat_map(|record| record.tries.iter().enumerate()) {
             let Some(stable) = tried.stable else { continue };
-            totals.answers.add(tried.candidate.is_answer(), stable.is_answer());
+            // A pause discards the missing answers, so the others before it would mislead.
+            if tried.follows_pause == self.has_paused {
+                totals.answers.add(tried.candidate.is_answer(), stable.is_answer());
+            }
             totals.all.add(tried.candidate.is_pass(), stable.is_pass());
             if index == 0 {
                 totals.first.add(tried.candidate.is_pass(), stable.is_pass());
@@ -408,7 +463,7 @@ impl TryLedger {
         self.numbers_where(|record| self.finding(record) == finding)
     }
 
-    fn numbers_where(&self, test: impl Fn(&CaseRecord) -> bool) -> BTreeSet<usize> {
+    pub(super) fn numbers_where(&self, test: impl Fn(&CaseRecord) -> bool) -> BTreeSet<usize> {
         self.records.iter().filter(|(_, record)| test(record)).map(|(number, _)| *number).collect()
     }
 }
@@ -421,6 +476,6 @@ fn no_answer(miss: &str) -> NoValue {
     NoValue::new(MeasurementError::NoAnswer, format!("the app gives no answer ({})", without_prefix(miss)))
 }
 
-fn without_prefix(miss: &str) -> &str {
+pub(super) fn without_prefix(miss: &str) -> &str {
     miss.strip_prefix("no answer: ").unwrap_or(miss)
 }

@@ -3,26 +3,30 @@
 //!
 //! | File | Contents |
 //! |---|---|
-//! | `case_record` | the tries of one case |
+//! | `tries` | sends the tries of one case |
+//! | `wording` | when repeats need a variation, to get past a cache |
+//! | `case_record` | what the tries of one case show |
 //! | `ledger` | which cases run next, and what all tries add up to |
+//! | `burst` | when missing answers get a second chance |
+//! | `load` | how many cases run at the same time |
 //! | `running` | the findings about a version that runs alone |
 //! | `sampling` | the samples of a `verdict`, after the repeats |
 
+mod burst;
 mod case_record;
 mod ledger;
+mod load;
 mod running;
 mod sampling;
+mod tries;
+mod wording;
 
-use std::sync::atomic::Ordering;
+use futures::stream::FuturesUnordered;
+use futures::{StreamExt as _, future};
+use parking_lot::MutexGuard;
 
-use futures::{StreamExt as _, future, stream};
-use parking_lot::{Mutex, MutexGuard};
-use tokio::time::sleep;
-
-use super::runner::TryKind;
-use super::throttling::{LastResponse, names_rate_limit};
 use super::{
-    CaseResult, CaseRounds, CaseRunner, Comparison, FailedAnswers, FinishedConversations, JudgedPair, MissingEvidence,
+    CaseResult, CaseRounds, CaseRunner, Comparison, FailedAnswers, FinishedConversations, MissingEvidence,
     PairwiseTask, refusal_warning,
 };
 use crate::api::VerdictRule;
@@ -31,9 +35,10 @@ use crate::measure::no_value::NoValue;
 use crate::measure::{Observation, Places};
 use crate::rollout::state::pairwise::PairwiseResult;
 use crate::text::inert;
-use crate::workload::AgentSide;
-use case_record::{CaseTry, TryResult};
+use burst::OtherFindings;
+pub(crate) use burst::{ErrorBursts, OUTAGE_WAIT};
 pub(crate) use ledger::TryLedger;
+pub(crate) use load::LoadLimit;
 pub(crate) use running::EarlierFailures;
 
 /// Gets each try with the number of its case, and whether it is now the one to show for the case.
@@ -44,6 +49,9 @@ pub(crate) type CaseObserver<'a> = &'a (dyn Fn(usize, CaseResult, bool) + Sync);
 pub(crate) enum ConfirmError {
     #[error("{0}")]
     StableDown(String),
+    /// The next attempt has to wait for [`OUTAGE_WAIT`].
+    #[error("{0}")]
+    Burst(String),
     #[error(transparent)]
     Other(#[from] NoValue),
 }
@@ -66,6 +74,7 @@ pub(crate) struct ConfirmedRun<'a> {
     pub(crate) verdict: Option<&'a VerdictRule>,
     pub(crate) is_stable_optional: bool,
     pub(crate) answers: FailedAnswers,
+    pub(crate) bursts: ErrorBursts,
     /// The limit of a namespace, with its name.
     pub(crate) places: Option<(&'a Places, &'a str)>,
     pub(crate) finished: &'a FinishedConversations,
@@ -92,7 +101,7 @@ impl ConfirmedRun<'_> {
 
         // 2. The repeats. A crash interrupts all running cases, so after one they run alone.
         loop {
-            let width = if log.listeners.has_crash() { 1 } else { self.concurrency };
+            let width = if log.listeners.has_crash() { 1 } else { self.width() };
             let round = self.ledger().next_repeats(width, has_lost);
             if round.is_empty() {
                 break;
@@ -101,8 +110,12 @@ impl ConfirmedRun<'_> {
         }
 
         // 3. The result. Only a pass needs further evidence.
+        self.pause_after_burst(OtherFindings { has_lost_comparison: has_lost, throttling: log.refusals.excess() })?;
         let confirmation = self.ledger().confirmation(log.refusals.excess());
         let fails = has_lost || confirmation.fails() && !self.ledger().needs_stable(self.is_stable_optional);
+        if !fails {
+            self.ledger().check_caches()?;
+        }
         let pairwise = match compared {
             Err(missing) if !fails => return Err(self.ledger().lack_pairs(&missing)),
             compared => compared.unwrap_or_default(),
@@ -123,6 +136,23 @@ impl ConfirmedRun<'_> {
 
     fn ledger(&self) -> MutexGuard<'_, TryLedger> {
         self.finished.tries.lock()
+    }
+
+    fn width(&self) -> usize {
+        self.finished.load.lock().width(self.concurrency)
+    }
+
+    /// Ends the attempt if an outage could be the only reason to reject the candidate.
+    fn pause_after_burst(&self, others: OtherFindings) -> Result<(), ConfirmError> {
+        if self.bursts == ErrorBursts::Counted || self.ledger().needs_stable(self.is_stable_optional) {
+            return Ok(());
+        }
+        let Some(burst) = self.ledger().discard_burst(others) else { return Ok(()) };
+        self.finished.log.refusals.note_pause();
+        for number in burst.numbers {
+            self.finished.missed.forget(number);
+        }
+        Err(ConfirmError::Burst(burst.message))
     }
 
     /// Runs the first tries that the judge compares.
@@ -148,66 +178,22 @@ impl ConfirmedRun<'_> {
     where
         F: Future<Output = Result<(), NoValue>>,
     {
-        let first_error = &Mutex::new(None);
         let work = &work;
         let run = |number| async move {
             let _place =
                 future::OptionFuture::from(self.places.map(|(places, namespace)| places.take(namespace))).await;
-            if let Err(why) = work(number).await {
-                first_error.lock().get_or_insert(why);
+            work(number).await
+        };
+        let mut open = numbers.into_iter();
+        let mut running = FuturesUnordered::new();
+        let mut result = Ok(());
+        loop {
+            if result.is_ok() {
+                let free = self.width().saturating_sub(running.len());
+                running.extend(open.by_ref().take(free).map(run));
             }
-        };
-        let open = stream::iter(numbers).take_while(|_| future::ready(first_error.lock().is_none()));
-        open.for_each_concurrent(self.concurrency, run).await;
-        first_error.lock().take().map_or(Ok(()), Err)
-    }
-
-    async fn try_case(&self, number: usize, comparison: Comparison<'_>) -> Result<(), NoValue> {
-        let case = &self.cases[number];
-        let tried = self.try_once(number, case, comparison).await;
-        tried.map_err(|error| error.in_case(&case.name))
-    }
-
-    async fn try_once(&self, number: usize, case: &TestCase, comparison: Comparison<'_>) -> Result<(), NoValue> {
-        let log = &self.finished.log;
-        let serial = self.ledger().serial(number);
-        let id = format!("{}-{number}-{serial}", self.id);
-        // A cache or a rate limit that both versions share would favour one place in the order.
-        let is_swapped = serial % 2 == 1 && comparison == Comparison::OfAll;
-        let first = if is_swapped { AgentSide::Stable } else { AgentSide::Candidate };
-        let is_compared = self.ledger().is_compared();
-        log.skips_stable.store(!is_compared, Ordering::Relaxed);
-        let runner = CaseRunner { comparison, kind: TryKind::Confirmed { first }, ..self.runner };
-        let result = runner.run(&id, case, log).await?;
-
-        let of_candidate = log.refusals.get(&id, AgentSide::Candidate).unwrap_or_default();
-        let of_stable = log.refusals.get(&id, AgentSide::Stable);
-        // While stable is at its rate limit, a miss cannot be confirmed, and repeats add load.
-        if let Some((Err(why), counts)) = result.stable.as_ref().zip(of_stable)
-            && (counts.is_postponed || counts.last_response == LastResponse::RateLimit || names_rate_limit(why))
-            && result.candidate.failure.is_some()
-            && case.may_repeat()
-        {
-            return Err(format!("stable: {why}").into());
+            let Some(ended) = running.next().await else { return result };
+            result = result.and(ended);
         }
-        let stable = result.stable.as_ref().zip(of_stable);
-        let tried = CaseTry {
-            candidate: TryResult::of(Some(&result.candidate), of_candidate),
-            stable: stable.map(|(attempt, counts)| TryResult::of(attempt.as_ref().ok(), counts)),
-        };
-        let is_graded = !result.judged.as_ref().is_some_and(JudgedPair::is_ungraded);
-        let is_shown = self.ledger().add(number, case, is_graded.then_some(tried), &result, self.answers);
-        match self.observer {
-            Some(observer) => observer(number, result, is_shown),
-            None => self.finished.missed.add(number, case, &result, is_shown),
-        }
-        self.ledger().check_outage(number)?;
-        // The last refusal of a conversation still asks for a wait.
-        if let Some(wait) =
-            [Some(of_candidate), of_stable].into_iter().flatten().filter_map(|counts| counts.open_wait()).max()
-        {
-            sleep(wait).await;
-        }
-        Ok(())
     }
 }

@@ -2,10 +2,13 @@
 //! has to confirm the cases again.
 
 use super::ConfirmedRun;
+use super::wording::Wording;
 use crate::api::VerdictRule;
+use crate::api::analysis::conversation::TestCase;
 use crate::api::analysis::verdict::comparison::{ComparedSamples, PairCounts};
 use crate::api::analysis::verdict::{DRAWS, Samples};
 use crate::measure::conversation::batch::draw;
+use crate::measure::conversation::cache_marks::STILL_CACHED;
 use crate::measure::conversation::{CaseRunner, Comparison};
 use crate::measure::no_value::NoValue;
 use crate::rollout::input::measurement::MeasuredDetails;
@@ -47,10 +50,23 @@ impl ConfirmedRun<'_> {
     }
 
     async fn draw_one(&self, number: usize, drawable: &[usize], comparison: Comparison<'_>) -> Result<(), NoValue> {
-        let case = &self.cases[*draw(drawable, &format!("{}-{number}", self.seed))];
+        let drawn = *draw(drawable, &format!("{}-{number}", self.seed));
+        let case = &self.cases[drawn];
         let runner = CaseRunner { comparison, ..self.runner };
-        let result = runner.run(&format!("{}-sample-{number}", self.id), case, &self.finished.log).await;
-        let result = result.map_err(|error| error.in_case(&case.name))?;
+        let id = format!("{}-sample-{number}", self.id);
+        let run = async |id: &str, case: &TestCase| {
+            runner.run(id, case, &self.finished.log).await.map_err(|error| error.in_case(&case.name))
+        };
+        let wording = self.ledger().wording(drawn).next;
+        let mut result =
+            if wording == Wording::Varied { run(&id, &case.varied()).await? } else { run(&id, case).await? };
+        if result.rests_on_cache() && !matches!(wording, Wording::Varied | Wording::Settled) {
+            self.ledger().wording(drawn).next = Wording::Varied;
+            result = run(&format!("{id}-varied"), &case.varied()).await?;
+        }
+        if result.rests_on_cache() {
+            return Err(NoValue::from(STILL_CACHED.to_owned()).in_case(&case.name));
+        }
         self.ledger().samples.insert(number, PairCounts::of_case(result.passes()));
         Ok(())
     }

@@ -77,7 +77,7 @@ impl<'a> HttpSession<'a> {
         {
             self.values.set(CONVERSATION_ID, id);
         }
-        AgentResponse::read(response).await
+        Ok(AgentResponse::read(response).await?.noted_on(line))
     }
 
     /// Takes the IDs from the `first` response of a turn, and sends the second request.

@@ -338,7 +338,7 @@ spec:
                                 minLength: 1
                                 maxLength: 4096
                                 description: A harmless message that Serin repeats to find out whether stable answers. Defaults to the first messages of the cases.
-                              concurrency: { type: integer, format: int32, minimum: 1, maximum: 16, description: The number of conversations to run concurrently. Defaults to 4. }
+                              concurrency: { type: integer, format: int32, minimum: 1, maximum: 16, description: "The number of conversations to run concurrently. With `confirm`, Serin starts with 4 and reaches a higher number only while the app keeps up. Defaults to 4." }
                               timeout: { type: string, maxLength: 64, description: "The timeout for one conversation, or for one turn of a simulated user, at most 10m. Defaults to 2m." }
             status:
               description: Not used. Progress is reported in the AgentRuntime's status.

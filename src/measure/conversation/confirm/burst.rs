@@ -1,0 +1,85 @@
+//! A burst of errors is one event. Before missing answers or refusals reject a candidate, their
+//! cases start again after a pause. Pure.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::case_record::CaseRecord;
+use super::ledger::{TryLedger, without_prefix};
+use crate::api::analysis::confirm::{CaseFinding, ExcessMisses};
+use crate::api::analysis::pairwise::PairOutcome;
+use crate::text::counted;
+
+/// Most faults of a vendor and most windows of a rate limit end within a minute.
+pub(crate) const OUTAGE_WAIT: Duration = Duration::from_secs(60);
+
+/// A lost comparison stands if fewer than one loss in so many is a missing answer.
+const LOSSES_PER_FORFEIT: usize = 10;
+
+/// What happens if the candidate fails for missing answers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ErrorBursts {
+    WaitedOut,
+    /// Users would get those errors during the wait.
+    Counted,
+}
+
+/// What the measurement holds against the candidate, besides its tries.
+#[derive(Clone, Copy)]
+pub(super) struct OtherFindings {
+    pub(super) has_lost_comparison: bool,
+    pub(super) throttling: Option<ExcessMisses>,
+}
+
+/// The cases that start again.
+pub(super) struct Burst {
+    pub(super) numbers: BTreeSet<usize>,
+    pub(super) message: String,
+}
+
+impl TryLedger {
+    /// Discards the cases with missing answers or refusals, if the candidate fails only because of
+    /// them. It does so once in a measurement.
+    pub(super) fn discard_burst(&mut self, others: OtherFindings) -> Option<Burst> {
+        let is_hit = |record: &CaseRecord| {
+            let is_throttled = others.throttling.is_some() && record.tries.iter().any(|tried| tried.was_refused);
+            record.may_repeat && (is_throttled || record.tries.iter().any(|tried| !tried.candidate.is_answer()))
+        };
+        let numbers = self.numbers_where(is_hit);
+        let fails = others.has_lost_comparison || others.throttling.is_some() || self.has_failure();
+        if self.has_paused || numbers.is_empty() || !fails {
+            return None;
+        }
+        if others.has_lost_comparison && !self.has_many_forfeits(&numbers) {
+            return None;
+        }
+        let discarded = Vec::from_iter(numbers.iter().filter_map(|number| self.records.remove_entry(number)));
+        if self.has_failure() {
+            self.records.extend(discarded);
+            return None;
+        }
+        self.judged.retain(|number, _| !numbers.contains(number));
+        self.has_paused = true;
+        let cause = match &self.last_error_of_candidate {
+            Some(error) => format!("gave no answer ({})", without_prefix(error)),
+            None => "refused requests (HTTP status 429 or 503)".to_owned(),
+        };
+        let cases = counted(numbers.len(), "case");
+        let message =
+            format!("the candidate {cause}; in case that is an outage, Serin runs {cases} again after a minute");
+        Some(Burst { numbers, message })
+    }
+
+    fn has_failure(&self) -> bool {
+        let fails = |record: &CaseRecord| {
+            self.is_decisive(record) || record.may_repeat && self.finding(record) == CaseFinding::Failed
+        };
+        self.records.values().any(fails) || self.excess().is_some()
+    }
+
+    fn has_many_forfeits(&self, numbers: &BTreeSet<usize>) -> bool {
+        let losses = self.judged.values().filter(|pair| pair.outcome == PairOutcome::Loss);
+        let forfeits = self.judged.iter().filter(|(number, pair)| numbers.contains(number) && pair.lacks_candidate());
+        forfeits.count() * LOSSES_PER_FORFEIT >= losses.count()
+    }
+}

@@ -1,0 +1,139 @@
+//! Sends the tries of one case, and gets them past a response cache.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use tokio::time::sleep;
+
+use super::ConfirmedRun;
+use super::case_record::{CaseTry, TryResult};
+use super::load::LoadSample;
+use super::wording::{VariationTrial, Wording};
+use crate::api::analysis::conversation::TestCase;
+use crate::measure::conversation::runner::TryKind;
+use crate::measure::conversation::throttling::{LastResponse, RequestCounts, names_rate_limit};
+use crate::measure::conversation::{CaseAttempt, CaseResult, CaseRunner, Comparison, JudgedPair};
+use crate::measure::no_value::NoValue;
+use crate::workload::AgentSide;
+
+/// A try that does not count yet.
+struct SentTry {
+    tried: CaseTry,
+    result: CaseResult,
+}
+
+impl ConfirmedRun<'_> {
+    /// Runs a case until at least one try counts, or until a cache proves to be in the way.
+    pub(super) async fn try_case(&self, number: usize, comparison: Comparison<'_>) -> Result<(), NoValue> {
+        let tried = self.try_until_counted(number, comparison).await;
+        tried.map_err(|error| error.in_case(&self.cases[number].name))
+    }
+
+    async fn try_until_counted(&self, number: usize, comparison: Comparison<'_>) -> Result<(), NoValue> {
+        let case = &self.cases[number];
+        let mut trial = VariationTrial::default();
+        let mut on_trial = Vec::new();
+        loop {
+            let wording = self.ledger().wording(number).next;
+            let sent = match wording {
+                Wording::Original | Wording::Settled => self.send(number, case, comparison).await?,
+                Wording::OnTrial(_) | Wording::Varied => self.send(number, &case.varied(), comparison).await?,
+            };
+            let is_cached = sent.result.rests_on_cache();
+            let may_resend = case.may_repeat() && !sent.tried.forbids_retry;
+            if wording == Wording::Original && may_resend {
+                self.ledger().wording(number).add(sent.tried, &sent.result, is_cached);
+                if is_cached {
+                    continue;
+                }
+            }
+            if is_cached {
+                self.ledger().set_cached(number, case, may_resend);
+                return Ok(());
+            }
+            let (Wording::OnTrial(reference), true) = (wording, may_resend) else { return self.count(number, sent) };
+            trial.add(reference, sent.tried, &sent.result);
+            on_trial.push(sent);
+            self.ledger().wording(number).decide(reference, &trial);
+            if self.ledger().wording(number).next == Wording::Varied {
+                let room = self.ledger().accept_variation(number);
+                return on_trial.into_iter().take(room).try_for_each(|sent| self.count(number, sent));
+            }
+        }
+    }
+
+    async fn send(&self, number: usize, case: &TestCase, comparison: Comparison<'_>) -> Result<SentTry, NoValue> {
+        let log = &self.finished.log;
+        let serial = self.ledger().serial(number);
+        let id = format!("{}-{number}-{serial}", self.id);
+        // A cache or a rate limit that both versions share would favour one place in the order.
+        let is_swapped = serial % 2 == 1 && comparison == Comparison::OfAll;
+        let first = if is_swapped { AgentSide::Stable } else { AgentSide::Candidate };
+        let is_compared = self.ledger().is_compared();
+        log.skips_stable.store(!is_compared, Ordering::Relaxed);
+        let width = self.width();
+        let runner = CaseRunner { comparison, kind: TryKind::Confirmed { first }, ..self.runner };
+        let result = runner.run(&id, case, log).await?;
+
+        let of_candidate = log.refusals.get(&id, AgentSide::Candidate).unwrap_or_default();
+        let of_stable = log.refusals.get(&id, AgentSide::Stable);
+        let all_counts = || [Some(of_candidate), of_stable].into_iter().flatten();
+        let forbids_retry = all_counts().any(|counts| counts.forbids_retry);
+        // While stable is at its rate limit, a miss cannot be confirmed, and repeats add load.
+        if let Some((Err(why), counts)) = result.stable.as_ref().zip(of_stable)
+            && (counts.is_postponed || counts.last_response == LastResponse::RateLimit || names_rate_limit(why))
+            && result.candidate.failure.is_some()
+            && case.may_repeat()
+            && !forbids_retry
+        {
+            return Err(format!("stable: {why}").into());
+        }
+        let stable = result.stable.as_ref().zip(of_stable);
+        let tried = CaseTry {
+            candidate: TryResult::of(Some(&result.candidate), of_candidate),
+            stable: stable.map(|(attempt, counts)| TryResult::of(attempt.as_ref().ok(), counts)),
+            was_refused: of_candidate.refused > 0,
+            forbids_retry,
+            follows_pause: self.ledger().has_paused,
+        };
+        self.ledger().note_sent(number);
+        let latencies = [Some(&result.candidate), result.stable_attempt()].map(|attempt| mean_latency(attempt?));
+        let lacks_answer = !tried.candidate.is_answer() || tried.stable.is_some_and(|stable| !stable.is_answer());
+        let has_error = lacks_answer || all_counts().any(|counts| counts.refused > 0);
+        self.finished.load.lock().add(&LoadSample { width, latencies, has_error }, self.concurrency);
+        // The last refusal of a conversation still asks for a wait.
+        if let Some(wait) = all_counts().filter_map(RequestCounts::open_wait).max() {
+            sleep(wait).await;
+        }
+        Ok(SentTry { tried, result })
+    }
+
+    fn count(&self, number: usize, SentTry { tried, result }: SentTry) -> Result<(), NoValue> {
+        let case = &self.cases[number];
+        let is_graded = !result.judged.as_ref().is_some_and(JudgedPair::is_ungraded);
+        let is_shown = self.ledger().add(number, case, is_graded.then_some(tried), &result, self.answers);
+        match self.observer {
+            Some(observer) => observer(number, result, is_shown),
+            None => self.finished.missed.add(number, case, &result, is_shown),
+        }
+        self.ledger().check_outage(number)
+    }
+}
+
+impl CaseResult {
+    pub(super) fn stable_attempt(&self) -> Option<&CaseAttempt> {
+        self.stable.as_ref()?.as_ref().ok()
+    }
+
+    /// Whether a response from a cache could decide the result. A cached answer of stable does not
+    /// matter beside a fresh pass, unless the judge compares them.
+    pub(super) fn rests_on_cache(&self) -> bool {
+        let needs_stable = self.candidate.failure.is_some() || self.judged.is_some();
+        self.candidate.is_cached() || needs_stable && self.stable_attempt().is_some_and(CaseAttempt::is_cached)
+    }
+}
+
+fn mean_latency(attempt: &CaseAttempt) -> Option<Duration> {
+    let turns = attempt.answers.iter().map(|answer| answer.exchanges.len().max(1) as u32).sum();
+    attempt.answers.iter().map(|answer| answer.latency).sum::<Duration>().checked_div(turns)
+}
