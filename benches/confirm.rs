@@ -14,13 +14,14 @@ mod support;
 use std::collections::HashMap;
 use std::process::Command;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 use std::{env, fs};
 
 use axum::Router;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::routing::post;
-use common::{Goal, Table, option};
+use common::{Goal, Table, now, option};
 use parking_lot::Mutex;
 use recorded_pairs::RecordedPairs;
 use serde_json::{Value, json};
@@ -38,6 +39,12 @@ const VENDOR_ERRORS: f64 = 0.01;
 /// As many as `serin init` drafts for a judge.
 const QUESTIONS: usize = 182;
 
+/// How much faster than real time the waits of Serin, the outages and the limits pass.
+const SPEED: u32 = 500;
+
+/// The requests that a pod accepts in a minute.
+const LIMIT: u32 = 10;
+
 /// An answer passes its assertion if it ends with this.
 const MARK: &str = "[correct]";
 
@@ -50,6 +57,24 @@ enum Fault {
     Errors,
     /// Answers a third of all requests wrongly.
     WrongAnswers,
+    /// No fault: each version remembers its answer to each message.
+    Cache,
+    /// The same, and the candidate always fails two cases.
+    CacheAndTwoCases,
+    /// No fault of the release: this version gets the status 500 for 30 seconds.
+    Outage(&'static str),
+    /// The candidate accepts so many requests a minute, and stable [`LIMIT`].
+    Limit(u32),
+}
+
+/// What a version remembers during one run.
+struct Pod {
+    started: Instant,
+    requests: usize,
+    cache: HashMap<String, String>,
+    outage_since: Option<Instant>,
+    /// The number of the current window of the rate limit, and the requests in it.
+    window: (u128, u32),
 }
 
 /// Both versions of an agent, and their tests.
@@ -61,6 +86,7 @@ struct Release {
     pairs: Option<RecordedPairs>,
     /// How often a version has got a case in the current run.
     tries: Mutex<HashMap<String, u32>>,
+    pods: Mutex<HashMap<String, Pod>>,
 }
 
 #[derive(Debug, Default)]
@@ -75,7 +101,10 @@ fn main() {
     let runs = option("runs", 200);
     let mut table = Table::default();
     let mut add = |name: &str, fault: Fault, cases: usize, pairs: Option<RecordedPairs>, runs: u64, goal: Goal| {
-        let release = Arc::new(Release { fault, cases, pairs, tries: Mutex::default() });
+        if env::var("ROWS").is_ok_and(|wanted| !name.contains(&wanted)) {
+            return;
+        }
+        let release = Arc::new(Release { fault, cases, pairs, tries: Mutex::default(), pods: Mutex::default() });
         let ours = rates(&release, "confirm: true", runs);
         let baseline = rates(&release, "confirm: false", BASELINE_RUNS.min(runs));
         eprintln!("{name}: {ours:.1?}, baseline {baseline:.1?}");
@@ -103,6 +132,12 @@ fn main() {
     add("a third of errors", Fault::Errors, 40, None, runs, Goal::AtLeast(99.0));
     add("a third of errors, 10 cases", Fault::Errors, 10, None, runs, Goal::None);
     add("a third of wrong answers", Fault::WrongAnswers, 40, None, runs, Goal::None);
+    add("unchanged, cached", Fault::Cache, 40, None, 3 * runs, Goal::AtMost(2.0));
+    add("breaks two cases, cached", Fault::CacheAndTwoCases, 40, None, runs, Goal::None);
+    add("unchanged, outage of the candidate", Fault::Outage("candidate"), 40, None, 2 * runs, Goal::AtMost(2.0));
+    add("unchanged, outage of stable", Fault::Outage("stable"), 40, None, runs, Goal::AtMost(2.0));
+    add("unchanged, a limit in each pod", Fault::Limit(LIMIT), 40, None, runs, Goal::AtMost(2.0));
+    add("half the limit of stable", Fault::Limit(LIMIT / 2), 40, None, runs / 4, Goal::AtLeast(95.0));
     if env::var_os("SERIN_PAIRS").is_some() {
         add("unchanged, with pairwise", Fault::None, 40, Some(RecordedPairs::equal()), runs, Goal::AtMost(2.0));
         add("llm-jp-lora", Fault::None, 0, Some(RecordedPairs::read("llm-jp-lora")), runs, Goal::AtLeast(90.0));
@@ -120,6 +155,7 @@ fn rates(release: &Arc<Release>, confirm: &str, runs: u64) -> Rates {
     for run in 0..runs {
         let mut command = Command::new(env!("CARGO_BIN_EXE_serin"));
         command.current_dir(&directory).args(["eval", "tests", "-ojson", "--judge-model=recorded"]);
+        command.env("SERIN_TEST_SPEED", SPEED.to_string());
         for (flag, party) in [("--url", "candidate"), ("--baseline-url", "stable"), ("--judge-url", "judge")] {
             command.args([flag, &format!("http://127.0.0.1:{}/{run}/{party}/v1", server.port)]);
         }
@@ -131,6 +167,7 @@ fn rates(release: &Arc<Release>, confirm: &str, runs: u64) -> Rates {
             _ => panic!("{output:?}"),
         }
         let conversations: u32 = release.tries.lock().drain().map(|(_, count)| count).sum();
+        release.pods.lock().clear();
         rates.mean_conversations += f64::from(conversations) / runs as f64;
     }
     rates
@@ -159,7 +196,7 @@ impl Release {
     }
 
     fn is_broken(&self, case: usize) -> bool {
-        self.fault == Fault::TwoCases && case < 2
+        matches!(self.fault, Fault::TwoCases | Fault::CacheAndTwoCases) && case < 2
     }
 
     /// The pass rate of a random task. A task is among those that stable has passed as often as it
@@ -170,6 +207,31 @@ impl Release {
             tasks.extend(vec![passes as f64 / 4.0; if self.is_broken(case) { count * passes } else { count }]);
         }
         tasks[random_number(&format!("task {run} {case}")) as usize % tasks.len()]
+    }
+
+    /// The status with which a `pod` of a `version` refuses its next request.
+    fn refusal(&self, run: u64, version: &str, pod: &mut Pod) -> Option<StatusCode> {
+        let minute = Duration::from_secs(60) / SPEED;
+        pod.requests += 1;
+        match self.fault {
+            Fault::Outage(affected) if affected == version => {
+                if pod.requests > random_number(&format!("outage {run}")) as usize % (2 * self.cases) {
+                    pod.outage_since.get_or_insert_with(now);
+                }
+                let is_down = pod.outage_since.is_some_and(|since| since.elapsed() < minute / 2);
+                is_down.then_some(StatusCode::INTERNAL_SERVER_ERROR)
+            }
+            Fault::Limit(of_candidate) => {
+                // The windows of two pods begin at different times.
+                let phase = u128::from(random_number(&format!("phase {run} {version}")));
+                let window = (pod.started.elapsed().as_micros() + phase) / minute.as_micros();
+                let used = if window == pod.window.0 { pod.window.1 + 1 } else { 1 };
+                pod.window = (window, used);
+                let limit = if version == "candidate" { of_candidate } else { LIMIT };
+                (used > limit).then_some(StatusCode::TOO_MANY_REQUESTS)
+            }
+            _ => None,
+        }
     }
 
     /// Whether the next try of a `version` passes. `None`: it gets an error.
@@ -195,14 +257,34 @@ async fn complete(
     body: String,
 ) -> Result<String, StatusCode> {
     // The recorded judge knows the answers without their mark.
-    let request: Value = serde_json::from_str(&body.replace(MARK, "")).expect("JSON");
-    let mut text =
-        release.pairs.as_ref().map_or_else(|| "An answer.".to_owned(), |pairs| pairs.reply(run, &party, &request));
-    if party != "judge" {
-        let case = request["messages"][0]["content"].as_str().expect("a message")[1..].parse().expect("a number");
-        if release.passes(run, &party, case).ok_or(StatusCode::INTERNAL_SERVER_ERROR)? && case < release.cases {
-            text += MARK;
-        }
+    let mut request: Value = serde_json::from_str(&body.replace(MARK, "")).expect("JSON");
+    let completion = |text: &str| json!({"choices": [{"message": {"content": text}}]}).to_string();
+    let reply = |request: &Value| {
+        release.pairs.as_ref().map_or_else(|| "An answer.".to_owned(), |pairs| pairs.reply(run, &party, request))
+    };
+    if party == "judge" {
+        return Ok(completion(&reply(&request)));
     }
-    Ok(json!({"choices": [{"message": {"content": text}}]}).to_string())
+    let mut pods = release.pods.lock();
+    let new = || Pod { started: now(), requests: 0, cache: HashMap::new(), outage_since: None, window: (0, 0) };
+    let pod = pods.entry(party.clone()).or_insert_with(new);
+    if let Some(status) = release.refusal(run, &party, pod) {
+        return Err(status);
+    }
+    let message = request["messages"][0]["content"].as_str().expect("a message").to_owned();
+    if let Some(text) = pod.cache.get(&message) {
+        return Ok(completion(text));
+    }
+    // A model ignores the variation.
+    let question = message.lines().next().expect("a line");
+    request["messages"][0]["content"] = question.into();
+    let case = question[1..].parse().expect("a number");
+    let mut text = reply(&request);
+    if release.passes(run, &party, case).ok_or(StatusCode::INTERNAL_SERVER_ERROR)? && case < release.cases {
+        text += MARK;
+    }
+    if matches!(release.fault, Fault::Cache | Fault::CacheAndTwoCases) {
+        pod.cache.insert(message, text.clone());
+    }
+    Ok(completion(&text))
 }

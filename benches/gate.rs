@@ -36,7 +36,8 @@ fn main() {
 }
 
 fn serin(directory: &TempDir, arguments: &[&str]) -> Option<i32> {
-    let output = Command::new(env!("CARGO_BIN_EXE_serin")).current_dir(directory).args(arguments).output();
+    let mut command = Command::new(env!("CARGO_BIN_EXE_serin"));
+    let output = command.current_dir(directory).env("SERIN_TEST_SPEED", "500").args(arguments).output();
     output.expect("serin starts").status.code()
 }
 
