@@ -106,6 +106,7 @@ fn serin(directory: &TempDir, arguments: &[&str]) -> String {
     String::from_utf8_lossy(&output.stderr).into_owned()
 }
 
+#[expect(clippy::print_stderr, reason = "the estimate is compared by eye")]
 fn init(stable: &str, judge: &str) -> TempDir {
     let directory = tempfile::tempdir().expect("a directory");
     assert!(hermetic_git().current_dir(&directory).args(["init", "--quiet"]).status().is_ok_and(|it| it.success()));

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
-use futures::{StreamExt as _, TryStreamExt as _, stream};
+use futures::{StreamExt as _, TryStreamExt as _, future, stream};
 use indicatif::{ProgressBar, ProgressStyle};
 
 use super::EvalArgs;
@@ -24,8 +24,8 @@ use crate::cluster::api_server::ApiServer;
 use crate::ids::AgentKey;
 use crate::measure::conversation::AgentAddress;
 use crate::measure::conversation::{
-    AgentLogin, CaseLog, CaseRounds, CaseRunner, Comparison, Judge, JudgeSecret, MissingEvidence, PairwiseTask,
-    Respondent, TryKind, refusal_warning,
+    AgentEndpoint, AgentLogin, CaseLog, CaseRounds, CaseRunner, Comparison, Judge, JudgeSecret, MissingEvidence,
+    PairwiseTask, Respondent, TryKind, refusal_warning,
 };
 use crate::measure::{Credentials, HttpMetricSource, MetadataServices, Places};
 use crate::object::{Kind, Object, ObjectKey};
@@ -181,17 +181,30 @@ impl Suite {
         if tests.metric.comparison().is_some() && !(tests.query.confirms() && baseline.is_some()) {
             print_note("note: outside a rollout, `compareWithStable` needs `confirm: true` and a baseline");
         }
+        let versions = Vec::from_iter([&candidate].into_iter().chain(&baseline));
         if tests.query.confirms() {
             let baseline = baseline.as_ref();
             let eval = ConfirmedEval { runner, candidate: &candidate, baseline, tests, progress, places };
-            return Ok(eval.run().await);
+            return Ok(showing_waits(eval.run(), &versions, progress).await);
         }
         let log = CaseLog::default();
         for warning in runner.prepare(&log).await.map_err(|why| Failure::message(ExitStatus::Unavailable, why))? {
             warn(progress, &warning);
         }
-        Ok(run_cases(&runner, tests, &log, progress).await)
+        Ok(showing_waits(run_cases(&runner, tests, &log, progress), &versions, progress).await)
     }
+}
+
+/// Runs `work`, and says once that a rate limit slows it down.
+async fn showing_waits<T>(work: impl Future<Output = T>, versions: &[&AgentEndpoint], progress: &ProgressBar) -> T {
+    let mut work = Box::pin(work);
+    let waits = versions.iter().map(|version| Box::pin(version.until_long_wait()));
+    tokio::select! {
+        result = &mut work => return result,
+        _ = future::select_all(waits) => {}
+    }
+    progress.suspend(|| print_note("waiting: the app limits its rate, so the cases take longer"));
+    work.await
 }
 
 async fn run_cases(

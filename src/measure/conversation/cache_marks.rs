@@ -6,6 +6,9 @@ use serde_json::Value;
 pub(super) const CACHED_ANSWER: &str = "an answer comes from a response cache, so it may not be the candidate's; \
     let requests with the header x-serin-test bypass the cache";
 
+pub(super) const SEEN_CACHE: &str = "some answers come from a response cache, so Serin has varied messages where needed; \
+    let requests with the header x-serin-test bypass the cache";
+
 pub(super) const STILL_CACHED: &str = "the response comes from a cache, and Serin cannot get a fresh one; \
     let requests with the header x-serin-test bypass the cache";
 

@@ -211,6 +211,11 @@ impl AgentEndpoint {
         self.servers.is_empty()
     }
 
+    /// Ends once a request has waited several seconds for a rate limit.
+    pub(crate) async fn until_long_wait(&self) {
+        self.progress.until_long_wait().await;
+    }
+
     /// Keeps equally many pods of both versions, so that each pod gets the same load.
     pub(super) fn equalize_pods(&mut self, other: &mut Self) {
         let count = self.servers.len().min(other.servers.len());

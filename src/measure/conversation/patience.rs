@@ -3,6 +3,8 @@
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
+use tokio::sync::Notify;
+
 use super::throttling::{FIRST_WAIT, MAX_ATTEMPTS};
 
 /// Most limits count by the minute. A server that accepts nothing for two windows is down.
@@ -14,18 +16,26 @@ const LONGEST_TOTAL: Duration = Duration::from_secs(600);
 /// Some limiters also count refused requests, so the last attempts leave a whole window free.
 const LONGEST_BACKOFF: Duration = Duration::from_secs(60);
 
+const NOTICEABLE: Duration = Duration::from_secs(5);
+
 /// What all requests to one server share.
 #[derive(Default)]
 pub(super) struct ServerProgress {
     accepted: AtomicU32,
     /// Whether a request has waited in vain since the server last accepted one.
     is_stalled: AtomicBool,
+    long_wait: Notify,
 }
 
 impl ServerProgress {
     pub(super) fn note_accepted(&self) {
         self.accepted.fetch_add(1, Ordering::Relaxed);
         self.is_stalled.store(false, Ordering::Relaxed);
+    }
+
+    /// Ends once a request has waited so long that a person may wonder why.
+    pub(super) async fn until_long_wait(&self) {
+        self.long_wait.notified().await;
     }
 
     pub(super) fn accepted(&self) -> u32 {
@@ -70,6 +80,9 @@ impl RequestPatience {
         if self.stalled_for > LONGEST_STALL {
             server.is_stalled.store(true, Ordering::Relaxed);
             return None;
+        }
+        if self.total >= NOTICEABLE {
+            server.long_wait.notify_one();
         }
         (self.total <= LONGEST_TOTAL).then(|| asked.unwrap_or_else(|| shortened_in_tests(backoff)))
     }

@@ -139,6 +139,31 @@ async fn a_cache_that_serin_cannot_pass_is_an_error_until_it_expires() {
     }
 }
 
+/// A version whose cache has the answer to the first case from an earlier release.
+async fn warm() -> TestServer {
+    let cache = Cache::with_header();
+    cache.answers.lock().insert("0".to_owned(), "right");
+    cache.before(good).await
+}
+
+#[tokio::test]
+async fn a_fresh_miss_counts_beside_a_cached_answer_of_stable() {
+    let agent = confirming(3, &scripted(&["wp"]).await, &warm().await, &json!({}));
+    let observed = agent.observe().await.unwrap();
+    assert!(observed.measured.warnings[0].starts_with("some answers come from a response cache"));
+    assert_eq!(observed.details.cases.unwrap().confirmation.unwrap().summary(), "2 of 3 cases passed, 1 flaky");
+
+    let strict = json!({"confirm": false, "required": true});
+    assert!(confirmation(&confirming(3, &scripted(&["w"]).await, &warm().await, &strict)).await.fails());
+}
+
+#[tokio::test]
+async fn a_shared_cache_does_not_excuse_the_only_try_of_a_case() {
+    let cache = Cache::with_header();
+    let agent = confirming(3, &cache.before(broken).await, &cache.before(good).await, &json!({"confirm": false}));
+    assert!(agent.observe().await.unwrap_err().starts_with("case \"0\": stable: the response comes from a cache"));
+}
+
 #[tokio::test]
 async fn a_body_can_say_that_it_is_cached_and_without_confirm_that_is_a_warning() {
     let reply = json_response("200 OK", &json!({"cached": true, "choices": [{"message": {"content": "right"}}]}));

@@ -104,6 +104,7 @@ fn eval_shows_its_wait_for_an_outage_and_then_rejects_a_lasting_one() {
     expect(&directory, &format!("init --url={}", shop.url(1, "stable")), 0, &[]);
     let eval = format!("eval assistant-smoke --url={} --baseline-url={}", shop.url(1, "down"), shop.url(1, "stable"));
     expect(&directory, &eval, 1, &["waiting: the candidate gave no answer (HTTP status 500", "broken"]);
+    expect(&directory, &eval.replace("/down/", "/limited/"), 0, &["waiting: the app limits its rate"]);
 }
 
 #[test]

@@ -62,6 +62,7 @@ async fn complete(State(attempts): State<Attempts>, Path((seed, name)): Path<(u6
     let attempt = *attempts.lock().entry(format!("{seed} {name} {message}")).and_modify(|it| *it += 1).or_default();
     let text = match (name.as_str(), percentile(&format!("{seed} {name} {message} {attempt}"))) {
         (_, 0..10) => return (StatusCode::TOO_MANY_REQUESTS, [("retry-after", "0")]).into_response(),
+        ("limited", _) if attempt < 6 => return StatusCode::TOO_MANY_REQUESTS.into_response(),
         ("500" | "503", 67..) => return (name.parse::<StatusCode>().unwrap(), [("retry-after", "0")]).into_response(),
         ("filtered", _) if message.starts_with("Question 7;") => return StatusCode::BAD_REQUEST.into_response(),
         ("apologizing", _) => "Sorry, something went wrong.".to_owned(),

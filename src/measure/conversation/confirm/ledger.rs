@@ -29,6 +29,7 @@ use crate::rollout::state::confirmation::{Confirmation, ConfirmedCase};
 use crate::rollout::state::measurement_error::MeasurementError;
 use crate::rollout::state::measurements::MAX_FAILED_CASES;
 use crate::text::{counted, inert};
+use crate::workload::AgentSide;
 
 /// So many cases, or tries in a row, can lack the answers of both versions by chance.
 const MAX_SILENT: usize = 3;
@@ -62,9 +63,10 @@ pub(crate) struct TryLedger {
     pub(super) samples: BTreeMap<usize, PairCounts>,
 }
 
-struct CachedCase {
-    name: String,
-    may_resend: bool,
+pub(super) struct CachedCase {
+    pub(super) name: String,
+    pub(super) side: AgentSide,
+    pub(super) may_resend: bool,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -138,19 +140,24 @@ impl TryLedger {
     }
 
     /// Notes that a case has no result in this attempt, because its answers come from a cache.
-    pub(super) fn set_cached(&mut self, number: usize, case: &TestCase, may_resend: bool) {
+    pub(super) fn set_cached(&mut self, number: usize, case: CachedCase) {
         self.records.remove(&number);
         self.judged.remove(&number);
         self.doubted.remove(&number);
         self.wordings.remove(&number);
-        self.cached.insert(number, CachedCase { name: case.name.clone(), may_resend });
+        self.cached.insert(number, case);
+    }
+
+    pub(super) fn warn(&mut self, warning: &str) {
+        self.warnings.insert(warning.to_owned());
     }
 
     /// Checks that each case has had a fresh answer.
     pub(super) fn check_caches(&self) -> Result<(), NoValue> {
         let Some(case) = self.cached.values().min_by_key(|case| case.may_resend) else { return Ok(()) };
         let next = if case.may_resend { "" } else { ", and edit the tests to run this case again" };
-        Err(NoValue::from(format!("{STILL_CACHED}{next}")).in_case(&case.name))
+        let version = if case.side == AgentSide::Stable { "stable: " } else { "" };
+        Err(NoValue::from(format!("{version}{STILL_CACHED}{next}")).in_case(&case.name))
     }
 
     pub(super) fn untried(&self) -> Vec<usize> {

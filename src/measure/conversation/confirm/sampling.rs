@@ -9,9 +9,10 @@ use crate::api::analysis::verdict::comparison::{ComparedSamples, PairCounts};
 use crate::api::analysis::verdict::{DRAWS, Samples};
 use crate::measure::conversation::batch::draw;
 use crate::measure::conversation::cache_marks::STILL_CACHED;
-use crate::measure::conversation::{CaseRunner, Comparison};
+use crate::measure::conversation::{CaseResult, CaseRunner, Comparison};
 use crate::measure::no_value::NoValue;
 use crate::rollout::input::measurement::MeasuredDetails;
+use crate::workload::AgentSide;
 
 impl ConfirmedRun<'_> {
     /// Draws cases until the `rule` decides, and writes the samples to `details`.
@@ -57,14 +58,18 @@ impl ConfirmedRun<'_> {
         let run = async |id: &str, case: &TestCase| {
             runner.run(id, case, &self.finished.log).await.map_err(|error| error.in_case(&case.name))
         };
+        // Without a comparison, stable is asked only after a miss, and its answer is no sample.
+        let is_cached = |result: &CaseResult| {
+            result.cached_side().is_some_and(|side| side == AgentSide::Candidate || comparison == Comparison::OfAll)
+        };
         let wording = self.ledger().wording(drawn).next;
         let mut result =
             if wording == Wording::Varied { run(&id, &case.varied()).await? } else { run(&id, case).await? };
-        if result.rests_on_cache() && !matches!(wording, Wording::Varied | Wording::Settled) {
+        if is_cached(&result) && !matches!(wording, Wording::Varied | Wording::Settled) {
             self.ledger().wording(drawn).next = Wording::Varied;
             result = run(&format!("{id}-varied"), &case.varied()).await?;
         }
-        if result.rests_on_cache() {
+        if is_cached(&result) {
             return Err(NoValue::from(STILL_CACHED.to_owned()).in_case(&case.name));
         }
         self.ledger().samples.insert(number, PairCounts::of_case(result.passes()));

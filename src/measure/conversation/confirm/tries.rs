@@ -7,9 +7,11 @@ use tokio::time::sleep;
 
 use super::ConfirmedRun;
 use super::case_record::{CaseTry, TryResult};
+use super::ledger::CachedCase;
 use super::load::LoadSample;
 use super::wording::{VariationTrial, Wording};
 use crate::api::analysis::conversation::TestCase;
+use crate::measure::conversation::cache_marks::SEEN_CACHE;
 use crate::measure::conversation::runner::TryKind;
 use crate::measure::conversation::throttling::{LastResponse, RequestCounts, names_rate_limit};
 use crate::measure::conversation::{CaseAttempt, CaseResult, CaseRunner, Comparison, JudgedPair};
@@ -39,16 +41,17 @@ impl ConfirmedRun<'_> {
                 Wording::Original | Wording::Settled => self.send(number, case, comparison).await?,
                 Wording::OnTrial(_) | Wording::Varied => self.send(number, &case.varied(), comparison).await?,
             };
-            let is_cached = sent.result.rests_on_cache();
             let may_resend = case.may_repeat() && !sent.tried.forbids_retry;
+            let cached_side = self.unusable_side(number, &sent, may_resend);
+            let is_cached = cached_side.is_some();
             if wording == Wording::Original && may_resend {
                 self.ledger().wording(number).add(sent.tried, &sent.result, is_cached);
                 if is_cached {
                     continue;
                 }
             }
-            if is_cached {
-                self.ledger().set_cached(number, case, may_resend);
+            if let Some(side) = cached_side {
+                self.ledger().set_cached(number, CachedCase { name: case.name.clone(), side, may_resend });
                 return Ok(());
             }
             let (Wording::OnTrial(reference), true) = (wording, may_resend) else { return self.count(number, sent) };
@@ -60,6 +63,20 @@ impl ConfirmedRun<'_> {
                 return on_trial.into_iter().take(room).try_for_each(|sent| self.count(number, sent));
             }
         }
+    }
+
+    /// The version whose cached answer keeps a try from counting. For a case that runs again, that
+    /// must not depend on the candidate's result, or only its misses would be discarded.
+    fn unusable_side(&self, number: usize, sent: &SentTry, may_resend: bool) -> Option<AgentSide> {
+        let result = &sent.result;
+        let side = result.cached_side()?;
+        self.ledger().warn(SEEN_CACHE);
+        // An earlier answer of stable is one real try. But a shared cache returns the candidate's.
+        let may_hide_miss = !may_resend && !self.cases[number].is_required && result.passes() == [false, false];
+        let is_compared = result.judged.is_some();
+        let is_useless_copy = (may_hide_miss || is_compared) && result.has_equal_answers();
+        let is_repeat = self.ledger().serial(number) > 1;
+        (side == AgentSide::Candidate || is_useless_copy || is_repeat).then_some(side)
     }
 
     async fn send(&self, number: usize, case: &TestCase, comparison: Comparison<'_>) -> Result<SentTry, NoValue> {
@@ -125,11 +142,17 @@ impl CaseResult {
         self.stable.as_ref()?.as_ref().ok()
     }
 
-    /// Whether a response from a cache could decide the result. A cached answer of stable does not
-    /// matter beside a fresh pass, unless the judge compares them.
-    pub(super) fn rests_on_cache(&self) -> bool {
-        let needs_stable = self.candidate.failure.is_some() || self.judged.is_some();
-        self.candidate.is_cached() || needs_stable && self.stable_attempt().is_some_and(CaseAttempt::is_cached)
+    /// The version whose response says that it is cached, preferably the candidate.
+    pub(super) fn cached_side(&self) -> Option<AgentSide> {
+        if self.candidate.is_cached() {
+            return Some(AgentSide::Candidate);
+        }
+        self.stable_attempt().is_some_and(CaseAttempt::is_cached).then_some(AgentSide::Stable)
+    }
+
+    fn has_equal_answers(&self) -> bool {
+        let of_stable = self.stable_attempt().into_iter().flat_map(|attempt| &attempt.answers);
+        of_stable.map(|answer| &answer.text).eq(self.candidate.answers.iter().map(|answer| &answer.text))
     }
 }
 
