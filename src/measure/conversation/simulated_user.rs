@@ -88,7 +88,7 @@ impl SimulatedUser<'_> {
             match line.within_timeout(exchange).await? {
                 // An agent need not reply to a farewell.
                 Ok(answer) if is_last && !exchanges.is_empty() => {
-                    exchanges.push(PastTurn { message: turn.message, answer })
+                    exchanges.push(PastTurn { message: turn.message, answer });
                 }
                 Ok(answer) if answer.text.trim().is_empty() => return Ok(Ok(vec![answer])),
                 Ok(answer) => exchanges.push(PastTurn { message: turn.message, answer }),
