@@ -5,6 +5,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::api::analysis::responses::Loss;
 use crate::ids::Digest;
 use crate::text::some_of;
 
@@ -30,6 +31,9 @@ pub(crate) struct WaivedTests {
     /// The cases whose assertions do not apply. They still need an answer.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) cases: BTreeSet<String>,
+    /// What `compareResponses` lets the version lose.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) losses: BTreeSet<Loss>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) pairwise: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -48,7 +52,7 @@ impl Waiver {
 
 impl WaivedTests {
     pub(crate) fn is_empty(&self) -> bool {
-        self.cases.is_empty() && !self.pairwise && !self.max_token_ratio
+        self.cases.is_empty() && self.losses.is_empty() && !self.pairwise && !self.max_token_ratio
     }
 
     pub(crate) fn is_of(&self, analysis: &str, metric: &str) -> bool {
@@ -61,6 +65,7 @@ impl WaivedTests {
             return all.push(self);
         };
         known.cases.extend(self.cases);
+        known.losses.extend(self.losses);
         known.pairwise |= self.pairwise;
         known.max_token_ratio |= self.max_token_ratio;
     }
@@ -71,6 +76,9 @@ impl fmt::Display for WaivedTests {
         let mut parts = Vec::new();
         if !self.cases.is_empty() {
             parts.push(format!("the assertions of {}", some_of(self.cases.iter().map(|case| format!("\"{case}\"")))));
+        }
+        if !self.losses.is_empty() {
+            parts.push(format!("that the version {}", some_of(self.losses.iter().map(Loss::to_string))));
         }
         if self.pairwise {
             parts.push("the pairwise comparison".to_owned());

@@ -107,6 +107,11 @@ impl CaseTries {
         }
     }
 
+    /// Whether stable leads by more than chance explains in any of so many `comparisons`.
+    pub(crate) fn is_candidate_behind(self, comparisons: usize) -> bool {
+        is_behind(self.candidate, self.stable, comparisons)
+    }
+
     /// What the candidate's tries show without a stable version.
     pub(crate) fn finding_alone(self, cases: usize) -> CaseFinding {
         let PassCount { passed, tries } = self.candidate;

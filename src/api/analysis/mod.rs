@@ -11,6 +11,7 @@ pub(crate) mod pairwise;
 pub(crate) mod placeholders;
 pub(crate) mod promql;
 pub(crate) mod provider_text;
+pub(crate) mod responses;
 pub(crate) mod rollout_analysis;
 pub(crate) mod several_series;
 pub mod success_condition;

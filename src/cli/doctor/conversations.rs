@@ -1,7 +1,6 @@
 //! Whether Serin can hold the test conversations of the agents in the cluster. The check itself
 //! holds no conversation.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures::future::OptionFuture;
@@ -10,6 +9,7 @@ use futures::{StreamExt as _, stream};
 use super::report::DoctorCheck;
 use crate::api::analysis::conversation::{ConversationQuery, Pricing};
 use crate::api::analysis::placeholders::BuiltInArguments;
+use crate::api::waiver::WaivedTests;
 use crate::api::workload::{service_hosts, tested_workload};
 use crate::chain::Chain;
 use crate::cluster::ClusterReader;
@@ -121,7 +121,8 @@ async fn examine(
         config_map: get_any(query.config_map(&agent.namespace)).await?,
         judge: get_any(query.judge_provider(&agent.namespace)).await?,
         known_failures: None,
-        waived_cases: BTreeSet::new(),
+        waived: WaivedTests::default(),
+        remembered: None,
         draws: None,
         verdict: None,
         overdue_before: None,

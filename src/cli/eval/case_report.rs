@@ -198,6 +198,15 @@ impl CaseReport {
         Self { repeats: Some(RepeatReport { finding, tries }), ..self }
     }
 
+    /// Takes the cause from the transcript of a case that shows a loss.
+    pub(super) fn with_loss(mut self, lost: Option<CaseTranscript>) -> Self {
+        let Some(CaseTranscript { candidate, .. }) = lost else { return self };
+        self.agent.failure = candidate.failure;
+        self.agent.turn = candidate.turn;
+        self.agent.judge = None;
+        Self { pairwise: None, ..self }
+    }
+
     /// The repeats, if a version has missed the case.
     pub(super) fn misses(&self) -> Option<RepeatReport> {
         self.repeats.filter(|repeats| repeats.finding != CaseFinding::Passed)

@@ -18,7 +18,7 @@ use crate::clock::{Clock as _, SystemClock};
 use crate::ids::RolloutId;
 use crate::measure::conversation::{
     AgentEndpoint, CaseObserver, CaseResult, CaseRunner, ConfirmError, ConfirmedRun, ErrorBursts, OUTAGE_WAIT,
-    Respondent, ServerWait, WatchedVersion, shortened_in_tests,
+    Respondent, ResponseRules, ServerWait, WatchedVersion, shortened_in_tests,
 };
 use crate::measure::source::into_attempt;
 use crate::measure::{FailedAnswers, FinishedConversations, Observation, Places};
@@ -50,6 +50,9 @@ impl ConfirmedEval<'_> {
             metric.verdict = None;
         }
         let finished = FinishedConversations::default();
+        if self.tests.query.compares_responses() {
+            finished.tries.lock().compare_responses(ResponseRules::default());
+        }
         let shown = Mutex::new(BTreeMap::new());
         let observer = |number, result, is_shown| self.observe(&mut shown.lock(), number, result, is_shown);
         let observed = self.measure(&metric, &finished, &observer).await;
@@ -60,7 +63,10 @@ impl ConfirmedEval<'_> {
         self.progress.inc((self.tests.cases.len() - shown.len()) as u64);
 
         let tries = finished.tries.lock();
-        let cases = shown.into_iter().map(|(number, case)| case.report.confirmed_as(tries.case(number))).collect();
+        let confirmed = |(number, case): (usize, ShownCase)| {
+            case.report.confirmed_as(tries.case(number)).with_loss(tries.lost_transcript(number))
+        };
+        let cases = shown.into_iter().map(confirmed).collect();
         let (result, details) = into_attempt(observed.map_err(Into::into));
         let task = details.pairwise.as_ref().and(self.runner.pairwise());
         let pairwise = task.map(|task| PairwiseReport::new(task, &tries.pairs(), None));

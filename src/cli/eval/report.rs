@@ -13,6 +13,7 @@ use super::EvalFormat;
 use super::case_report::{CaseReport, EvalResult};
 use super::pairwise::PairwiseReport;
 use crate::api::analysis::Metric;
+use crate::api::analysis::responses::ConfirmedLoss;
 use crate::api::analysis::verdict::rounded;
 use crate::cli::common::paint::Paint;
 use crate::cli::exit::{ExitStatus, Failure};
@@ -22,8 +23,9 @@ use crate::measure::conversation::without_shared_errors;
 use crate::rollout::input::measurement::Measurement;
 use crate::rollout::rules::judging::{MetricConclusion, conclude};
 use crate::rollout::state::confirmation::Confirmation;
+use crate::rollout::state::response_changes::ResponseChanges;
 use crate::text::{counted, inert, render_columns, without_controls};
-use crate::ui::page::{CaseList, MetricVerdict, ReportPage, ReportVerdict};
+use crate::ui::page::{CaseList, ChangeTables, MetricVerdict, ReportPage, ReportVerdict};
 
 /// A model words most answers differently each time.
 const MAX_DIFFERENCES: usize = 10;
@@ -50,6 +52,11 @@ pub(super) struct MetricReport {
     /// With `confirm`, the findings that the `message` has.
     #[serde(skip)]
     confirmation: Option<Box<Confirmation>>,
+    /// With `compareResponses`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    loss: Option<ConfirmedLoss>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    changes: Option<ResponseChanges>,
     cases: Vec<CaseReport>,
     /// The result without `pairwise`.
     #[serde(skip)]
@@ -111,6 +118,8 @@ impl MetricReport {
             value,
             message: None,
             confirmation: None,
+            loss: None,
+            changes: None,
             cases,
         }
     }
@@ -127,7 +136,9 @@ impl MetricReport {
         };
         let value = measurement.result.as_ref().ok().map(|measured| measured.value);
         let confirmation = measurement.details.cases.as_ref().and_then(|cases| cases.confirmation.clone());
-        Self { result, value, message: Some(without_controls(&message)), confirmation, ..self }
+        let loss = confirmation.as_ref().and_then(|confirmation| confirmation.loss.clone());
+        let changes = confirmation.as_ref().and_then(|confirmation| confirmation.changes.clone());
+        Self { result, value, message: Some(without_controls(&message)), confirmation, loss, changes, ..self }
     }
 
     fn text(&self, paint: Paint) -> String {
@@ -141,11 +152,18 @@ impl MetricReport {
         if self.shows_differences {
             text += &self.differences(paint);
         }
-        for case in &self.cases {
+        let is_example =
+            |case: &&CaseReport| self.loss.as_ref().is_none_or(|it| it.example == without_controls(&case.name));
+        for case in self.cases.iter().filter(is_example) {
             let details = case.details();
             if !details.is_empty() {
                 let _ = write!(text, "\n{}\n{details}", paint.bold(&without_controls(&case.name)));
             }
+        }
+        if let Some(changes) = &self.changes {
+            let mut rows = vec![["RESPONSES", "AGENT", "BASELINE"].map(str::to_owned)];
+            rows.extend(changes.rows().into_iter().map(|row| [row.what, row.candidate, row.stable]));
+            let _ = write!(text, "\n{}", render_columns(&rows));
         }
         let mut summary = self.summary();
         if let Some(pairwise) = &self.pairwise {
@@ -284,6 +302,9 @@ impl EvalReport {
             template: self.template.clone(),
             verdict: self.result().verdict(),
             metrics: self.metrics.iter().map(summary).collect(),
+            changes: ChangeTables::new(
+                self.metrics.iter().map(|metric| (metric.name.as_str(), metric.changes.as_ref())),
+            ),
             cases: CaseList::new(cases),
         }
     }

@@ -182,6 +182,9 @@ impl Suite {
             print_note("note: outside a rollout, `compareWithStable` needs `confirm: true` and a baseline");
         }
         let versions = Vec::from_iter([&candidate].into_iter().chain(&baseline));
+        if tests.query.compares_responses() && baseline.is_none() {
+            print_note("note: without --baseline-url, `compareResponses` compares nothing");
+        }
         if tests.query.confirms() {
             let baseline = baseline.as_ref();
             let eval = ConfirmedEval { runner, candidate: &candidate, baseline, tests, progress, places };

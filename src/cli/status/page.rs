@@ -53,6 +53,7 @@ pub(super) fn render_page(view: &AgentView, now: Timestamp) -> String {
     let cases: Vec<_> = view.metrics.iter().flat_map(case_rows).collect();
     section("FAILED TEST CASES", render_columns(&cases));
     section("REPEATED TEST CASES", render_columns(&Vec::from_iter(view.metrics.iter().flat_map(repeat_rows))));
+    section("RESPONSES", render_columns(&Vec::from_iter(view.metrics.iter().flat_map(change_rows))));
     section("COMPARED WITH STABLE", render_columns(&Vec::from_iter(view.metrics.iter().flat_map(comparison_rows))));
     let decisions: Vec<_> =
         view.decisions.iter().take(MAX_ROWS).map(|decision| decision_cells(view, decision, now)).collect();
@@ -226,6 +227,17 @@ fn repeat_rows(metric: &MetricHistory) -> impl Iterator<Item = [String; 4]> {
         let place = format!("  {} {}", metric.place(), metric.record.name);
         [place, without_controls(&case.name), case.finding.words().to_owned(), case.tries.to_string()]
     })
+}
+
+/// With `compareResponses`, what has changed.
+fn change_rows(metric: &MetricHistory) -> Vec<[String; 3]> {
+    let Some(changes) = metric.record.response_changes() else { return Vec::new() };
+    let place = format!("  {} {}", metric.place(), metric.record.name);
+    let mut rows = vec![[place, "stable".to_owned(), "candidate".to_owned()]];
+    for row in changes.rows() {
+        rows.push([format!("    {}", without_controls(&row.what)), row.stable, row.candidate]);
+    }
+    rows
 }
 
 /// The result of `pairwise`, and the worst cases.

@@ -26,6 +26,7 @@ pub(crate) fn manifest_notes(desired: &Desired) -> Vec<String> {
         notes.extend(metrics.iter().filter_map(wide_margin).map(|it| format!("{key}: {it}")));
         notes.extend(metrics.iter().filter_map(no_time_range).map(|note| format!("{key}: {note}")));
         notes.extend(metrics.iter().filter_map(unconfirmed).map(|note| format!("{key}: {note}")));
+        notes.extend(metrics.iter().filter_map(uncompared).map(|note| format!("{key}: {note}")));
         notes.extend(test_file_notes(desired, key, &manifest.object()));
     }
     notes
@@ -44,6 +45,16 @@ fn unconfirmed(Metric { name, query, .. }: &Metric) -> Option<String> {
         format!(
             "metric {name:?} repeats no failed case, so it can reject a good release or miss a broken case; \
              set `confirm: true` in `conversation`, or `confirm: false` to hide this note"
+        )
+    })
+}
+
+fn uncompared(Metric { name, query, .. }: &Metric) -> Option<String> {
+    let query = query.conversation()?;
+    (query.confirm != Some(false) && query.compare_responses.is_none()).then(|| {
+        format!(
+            "metric {name:?} passes a candidate that loses a tool or its sources, unless an assertion notices; \
+             set `compareResponses: true` in `conversation`, or `compareResponses: false` to hide this note"
         )
     })
 }

@@ -18,7 +18,7 @@ pub(crate) const JUDGE_HINT: &str = "add `judge: {providerRef: {name: NAME}}` wi
 /// # Errors
 /// The first problem, for a status.
 pub(crate) fn read_cases(query: &ConversationQuery, config_map: Option<&Object>) -> Result<Vec<TestCase>, String> {
-    let cases = match (&query.tests, config_map) {
+    let mut cases = match (&query.tests, config_map) {
         (TestSource::Inline(tests), _) => supported(query, read_inline("tests", tests))
             .map_err(|errors| format!("invalid {}: {}", errors[0].path, errors[0].why))?,
         (TestSource::ConfigMap { name, .. }, None) => return Err(format!("ConfigMap {name:?} not found")),
@@ -27,6 +27,9 @@ pub(crate) fn read_cases(query: &ConversationQuery, config_map: Option<&Object>)
             read_config_map(query, config_map, key).map_err(invalid)?.0
         }
     };
+    for turn in cases.iter_mut().flat_map(|case| &mut case.turns) {
+        turn.is_compared = query.compares_responses();
+    }
     if lacks_judge(query, &cases) { Err(format!("{NO_JUDGE}; {JUDGE_HINT}")) } else { Ok(cases) }
 }
 

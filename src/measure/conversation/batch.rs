@@ -7,7 +7,9 @@ use futures::{StreamExt as _, future, stream};
 use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
 
-use super::confirm::{ConfirmError, ConfirmedRun, EarlierFailures, ErrorBursts, LoadLimit, OUTAGE_WAIT, TryLedger};
+use super::confirm::{
+    ConfirmError, ConfirmedRun, EarlierFailures, ErrorBursts, LoadLimit, OUTAGE_WAIT, ResponseRules, TryLedger,
+};
 use super::pair_evidence::check_refusals;
 use super::transcripts::MissedCases;
 use super::{
@@ -86,12 +88,21 @@ pub(super) async fn hold(
         });
         finished.tries.lock().compare_with(EarlierFailures(names));
     }
+    if request.query.compares_responses() {
+        // Without known failures, this run only records what a good release does.
+        let remembered = request.remembered.clone().filter(|_| request.known_failures.is_some());
+        finished.tries.lock().compare_responses(ResponseRules { waived: request.waived.losses.clone(), remembered });
+    }
     let mut observed = run_cases(&cases, runner, target, request, finished, limits).await?;
     let mut names = finished.tries.lock().unpassed_names();
     names.extend(finished.cases.lock().values().filter_map(|done| Some(done.failed.as_ref()?.case.clone())));
-    names.extend(request.waived_cases.iter().cloned());
+    names.extend(request.waived.cases.iter().cloned());
     let failing = cases.iter().filter(|case| names.contains(&without_controls(&case.name)));
     observed.details.failing_cases = failing.map(TestCase::id).collect();
+    if request.remembered.is_some() {
+        let ids = Vec::from_iter(cases.iter().map(TestCase::id));
+        observed.details.responses = finished.tries.lock().responses_to_remember(&ids);
+    }
     Ok(observed)
 }
 
@@ -258,7 +269,7 @@ pub(super) fn cases_of(request: &ConversationRequest) -> Result<Vec<TestCase>, S
     if matches!(request.purpose, ConversationPurpose::Retest | ConversationPurpose::ReleaseCheck) {
         cases.retain(TestCase::may_repeat);
     }
-    let waived = cases.iter_mut().filter(|case| request.waived_cases.contains(&without_controls(&case.name)));
+    let waived = cases.iter_mut().filter(|case| request.waived.cases.contains(&without_controls(&case.name)));
     waived.for_each(TestCase::waive);
     if cases.iter().any(TestCase::needs_prices) {
         request.protocol.shows_tokens().then_some(()).ok_or(NO_TOKENS)?;

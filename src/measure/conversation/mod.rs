@@ -16,6 +16,7 @@
 //! | `response`, `events` | reads a whole body or a stream, and finds errors and missing ends |
 //! | `throttling`, `patience` | repeats refused requests, and compares the refusals of both versions |
 //! | `cache_marks` | recognizes a response from a cache |
+//! | `contents`, `approvals`, `text_traits` | `compareResponses`: what a response and its text carry |
 //! | `reasoning` | tells the reasoning of a model from its answer |
 //! | `unclear_text` | tells an empty answer from a text that Serin has missed |
 //! | `unshown` | finds a forbidden text in the events around an answer |
@@ -27,10 +28,12 @@
 //! | `known_pairs` | tests the judge |
 
 mod address;
+mod approvals;
 mod batch;
 mod cache_marks;
 mod case_error;
 mod confirm;
+mod contents;
 mod cookies;
 mod known_pairs;
 mod pair_evidence;
@@ -49,6 +52,7 @@ mod pairs;
 mod patience;
 mod probe;
 mod text_fields;
+mod text_traits;
 mod preference;
 mod protocols;
 mod reachability;
@@ -85,7 +89,7 @@ use crate::workload::{AgentSide, credential_secret};
 pub(crate) use address::AgentAddress;
 pub use batch::FinishedConversations;
 use batch::{BatchSettings, cases_of, hold};
-pub(crate) use confirm::{CaseObserver, ConfirmError, ConfirmedRun, ErrorBursts, OUTAGE_WAIT};
+pub(crate) use confirm::{CaseObserver, ConfirmError, ConfirmedRun, ErrorBursts, OUTAGE_WAIT, ResponseRules};
 pub(crate) use endpoint::{AgentEndpoint, AgentServer, EndpointSettings, Respondent, Responder};
 pub(crate) use events::CUT_OFF;
 pub(crate) use judge::{Judge, JudgeTask};

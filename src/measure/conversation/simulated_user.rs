@@ -150,6 +150,7 @@ fn as_one_answer(exchanges: &[PastTurn]) -> Answer {
         whole.is_mixed |= answer.is_mixed;
         whole.lacks_end |= answer.lacks_end;
         whole.is_cached |= answer.is_cached;
+        whole.traits.extend(&answer.traits);
         whole.exchanges.push(Exchange {
             message: message.clone(),
             text: answer.text.clone(),

@@ -69,6 +69,11 @@ impl MissedCases {
         }
     }
 
+    /// Sets the try of a case that shows a loss.
+    pub(super) fn replace(&self, number: usize, transcript: CaseTranscript) {
+        self.0.lock().insert(number, transcript);
+    }
+
     /// Removes a case whose tries no longer count.
     pub(super) fn forget(&self, number: usize) {
         self.0.lock().remove(&number);

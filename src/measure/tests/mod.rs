@@ -15,6 +15,7 @@ mod port_forward;
 mod prometheus_servers;
 mod promptfoo;
 mod protocols;
+mod responses;
 mod server;
 mod shown_answers;
 mod stable_alone;

@@ -8,8 +8,10 @@ use jiff::Timestamp;
 
 use crate::api::analysis::MetricQuery;
 use crate::api::analysis::conversation::{ChatProtocol, Pricing};
+use crate::api::analysis::responses::RememberedResponses;
 use crate::api::analysis::verdict::Samples;
 use crate::api::analysis::verdict::comparison::PairCounts;
+use crate::api::waiver::WaivedTests;
 use crate::api::{ConversationQuery, SuccessCondition, VerdictRule};
 use crate::decision::AnalysisPlace;
 use crate::ids::{AgentKey, MetricValue, RolloutId};
@@ -122,8 +124,10 @@ pub struct ConversationRequest {
     pub(crate) stable_prompt: Option<String>,
     /// What the share of passing cases has to meet. `None`: no case runs.
     pub(crate) condition: Option<SuccessCondition>,
-    /// The cases whose assertions do not apply, unless they are required.
-    pub(crate) waived_cases: BTreeSet<String>,
+    /// What a person has accepted. The assertions of a required case still apply.
+    pub(crate) waived: WaivedTests,
+    /// In place, what the last good release has responded.
+    pub(crate) remembered: Option<RememberedResponses>,
     /// For a version that runs alone, the IDs of the cases that the last good release has failed.
     pub(crate) known_failures: Option<BTreeSet<String>>,
     /// How many cases to draw at random. `None`: each case runs once.
@@ -226,6 +230,8 @@ pub struct MeasuredDetails {
     pub(crate) has_unanswered_case: bool,
     /// The IDs of the cases that the version has not passed, or that a person has waived.
     pub(crate) failing_cases: BTreeSet<String>,
+    /// In place, what the version has responded.
+    pub(crate) responses: RememberedResponses,
     pub(crate) suspect: Option<SuspectCase>,
     /// The sessions of both versions that `arenaEval` has found since the start of the rollout.
     pub(crate) sessions: Vec<ScoredSession>,

@@ -10,6 +10,7 @@ use crate::api::analysis::{Metric, RolloutAnalysis};
 use crate::api::prompt_pack::PromptPack;
 use crate::api::version::content::ContentItem;
 use crate::api::version::maintains_stable;
+use crate::api::waiver::WaivedTests;
 use crate::api::workload::{service_hosts, stable_name, tested_workload};
 use crate::api::{AgentRuntime, ConversationQuery, Evidence, Rollout};
 use crate::ids::{RolloutId, Weight};
@@ -62,7 +63,8 @@ impl ConversationRequest {
             stable_prompt: if query.includes_prompt() { stable_prompt(agent) } else { None },
             condition: Some(metric.condition.clone()),
             known_failures: None,
-            waived_cases: BTreeSet::new(),
+            waived: WaivedTests::default(),
+            remembered: None,
             draws: metric.verdict.as_ref().map(|rule| rule.max_samples.saturating_sub(drawn).min(DRAWS)),
             verdict: metric.verdict.clone(),
             overdue_before: None,
@@ -78,8 +80,13 @@ impl ConversationRequest {
         if agent.mode.runs_pods() {
             return Ok(request);
         }
-        let known = agent.state.release_check().and_then(|check| check.evidence.known_failures.clone());
-        Ok(Self { purpose: ConversationPurpose::InPlace, known_failures: Some(known.unwrap_or_default()), ..request })
+        let evidence = agent.state.release_check().map(|check| check.evidence.clone()).unwrap_or_default();
+        Ok(Self {
+            purpose: ConversationPurpose::InPlace,
+            known_failures: Some(evidence.known_failures.unwrap_or_default()),
+            remembered: Some(evidence.responses),
+            ..request
+        })
     }
 }
 

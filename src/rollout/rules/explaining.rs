@@ -21,6 +21,9 @@ pub(super) fn evidence(analysis: &str, metric: &Metric, records: MetricRecords<'
 }
 
 fn failed_case(records: MetricRecords<'_>) -> Option<String> {
+    if let Some(loss) = records.own.confirmation().and_then(|confirmation| confirmation.loss.as_ref()) {
+        return Some(inert(&loss.to_string()));
+    }
     let only_comparison_fails =
         records.own.failed == 0 && !records.has_regression() && !records.has_failed_required_case();
     if only_comparison_fails {

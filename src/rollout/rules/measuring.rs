@@ -186,7 +186,7 @@ impl<'a> Measuring<'a> {
                     .ok()
                     .map(|request| ConversationRequest {
                         overdue_before: self.overdue_before(),
-                        waived_cases: waivers::of_metric(self.agent, template.name(), metric).unwrap_or_default().cases,
+                        waived: waivers::of_metric(self.agent, template.name(), metric).unwrap_or_default(),
                         ..request
                     })
                     .map(|request| MeasuredQuantity::Conversations(Box::new(request))),

@@ -29,9 +29,9 @@ pub(super) fn of_stable(agent: &AgentContext<'_>) -> Vec<WaivedTests> {
 /// than the candidate. The annotation stays in git, so it is old once another rollout has ended.
 pub(super) fn is_for_other_version(agent: &AgentContext<'_>, failed: &[WaivedTests]) -> bool {
     let has_failed = |waived: &WaivedTests| {
-        failed
-            .iter()
-            .any(|tests| tests.is_of(&waived.analysis, &waived.metric) && !tests.cases.is_disjoint(&waived.cases))
+        let overlaps =
+            |tests: &WaivedTests| !tests.cases.is_disjoint(&waived.cases) || !tests.losses.is_disjoint(&waived.losses);
+        failed.iter().any(|tests| tests.is_of(&waived.analysis, &waived.metric) && overlaps(tests))
     };
     let last = agent.state.last_result.as_ref().map(|result| result.rollout.as_str());
     let is_recent = last.is_some() && last == agent.steering(RETRY_ANNOTATION);
@@ -67,10 +67,12 @@ pub(super) fn offer(analysis: &str, records: MetricRecords<'_>) -> Option<Waived
     if records.has_failed_required_case() || measured.last()?.has_unanswered_failure {
         return None;
     }
+    let lost = records.own.confirmation().and_then(|confirmation| confirmation.loss.as_ref());
     let tests = WaivedTests {
         analysis: analysis.to_owned(),
         metric: records.own.name.clone(),
         cases: measured.iter().flat_map(|cases| cases.waivable.iter().cloned()).collect(),
+        losses: lost.into_iter().flat_map(|lost| lost.others.iter().chain([&lost.loss])).cloned().collect(),
         pairwise: records.has_lost_pairwise(),
         max_token_ratio: records.exceeds_token_ratio(),
     };

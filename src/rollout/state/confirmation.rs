@@ -6,7 +6,9 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::cases::MAX_NAMED;
+use super::response_changes::ResponseChanges;
 use crate::api::analysis::confirm::{CaseFinding, CaseTries, ExcessMisses};
+use crate::api::analysis::responses::ConfirmedLoss;
 use crate::text::counted;
 
 /// How many cases with the same finding a measurement names.
@@ -18,6 +20,11 @@ pub(crate) struct Confirmation {
     pub(crate) counts: BTreeMap<CaseFinding, u32>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) excess: Option<ExcessMisses>,
+    /// With `compareResponses`, what the candidate has lost. The cases that show it are broken.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) loss: Option<ConfirmedLoss>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) changes: Option<ResponseChanges>,
     /// Some of the cases with a miss, the worst first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) cases: Vec<ConfirmedCase>,
@@ -45,7 +52,7 @@ impl Confirmation {
             *count += 1;
             case.finding != CaseFinding::Passed && *count <= MAX_OF_FINDING
         });
-        Self { counts, excess, cases }
+        Self { counts, excess, cases, ..Self::default() }
     }
 
     pub(crate) fn count(&self, finding: CaseFinding) -> u32 {
@@ -75,8 +82,11 @@ impl Confirmation {
         self.cases.iter().find(|case| case.required && case.finding == finding)
     }
 
-    /// The counts, without the names of cases.
+    /// The loss, or else the counts without the names of cases.
     pub(crate) fn summary(&self) -> String {
+        if let Some(loss) = &self.loss {
+            return loss.to_string();
+        }
         let total: u64 = self.counts.values().copied().map(u64::from).sum();
         let mut parts = vec![format!("{} of {} passed", self.count(CaseFinding::Passed), counted(total, "case"))];
         let others = self.counts.iter().filter(|(finding, _)| **finding != CaseFinding::Passed);
@@ -92,6 +102,9 @@ impl fmt::Display for Confirmation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.summary())?;
         // Other cases would distract from the cause of a rejection.
+        if self.loss.is_some() {
+            return Ok(());
+        }
         let has_failure = self.cases.iter().any(|case| case.finding.is_failure());
         let named = self.cases.iter().filter(|case| case.finding.is_failure() || !has_failure);
         named.take(MAX_NAMED).try_for_each(|case| write!(f, "; {case}"))

@@ -15,6 +15,7 @@ use crate::object::{Object, short_hash};
 use crate::rollout::state::cases::{FailedCase, TestedCases, name_cases};
 use crate::rollout::state::confirmation::Confirmation;
 use crate::rollout::state::pairwise::{NOT_WORSE, PairwiseResult};
+use crate::rollout::state::response_changes::ResponseChanges;
 use crate::rollout::state::transcript::CaseTranscript;
 use crate::text::{inert, shorten};
 
@@ -126,7 +127,10 @@ impl MetricRecord {
         let count = if measurement.passed { &mut self.passed } else { &mut self.failed };
         *count = count.saturating_add(1);
         let earlier = self.last.iter_mut().filter_map(|taken| taken.cases.as_mut()?.confirmation.as_mut());
-        earlier.for_each(|confirmation| confirmation.cases.clear());
+        for confirmation in earlier {
+            confirmation.cases.clear();
+            confirmation.changes = None;
+        }
         if !measurement.transcripts.is_empty() {
             self.last.iter_mut().for_each(|taken| taken.transcripts.clear());
         }
@@ -159,6 +163,11 @@ impl MetricRecord {
     /// The last result of `confirm`.
     pub(crate) fn confirmation(&self) -> Option<&Confirmation> {
         self.last.last()?.confirmation()
+    }
+
+    /// The last result of `compareResponses`.
+    pub(crate) fn response_changes(&self) -> Option<&ResponseChanges> {
+        self.confirmation()?.changes.as_ref()
     }
 
     /// The failed cases behind the last value. With a verdict, these are the cases of all

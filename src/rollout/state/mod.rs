@@ -28,6 +28,7 @@ pub(crate) mod pairwise;
 pub(crate) mod pods;
 pub(crate) mod recorded;
 pub(crate) mod release_check;
+pub(crate) mod response_changes;
 pub(crate) mod releases;
 pub(crate) mod replaced;
 pub(crate) mod restart;

@@ -10,6 +10,7 @@ use super::delivery::ChangeState;
 use super::format::is_default;
 use super::recorded::RolloutState;
 use crate::api::Version;
+use crate::api::analysis::responses::RememberedResponses;
 use crate::api::workload::RolloutMode;
 use crate::ids::CommitSha;
 use crate::object::Object;
@@ -103,6 +104,12 @@ pub(crate) struct CheckEvidence {
     /// The same for the rollout in progress.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) rollout_failures: BTreeSet<String>,
+    /// In place with `compareResponses`, what the last good release has responded.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) responses: RememberedResponses,
+    /// The same for the rollout in progress.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) rollout_responses: RememberedResponses,
     /// Whether the release has changed after that rollout began its tests.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) is_rollout_outdated: bool,

@@ -22,7 +22,7 @@ use crate::ui::page::diff::{DiffPiece, diff_pieces, part_label};
 use crate::ui::page::links::{TextPiece, agent_path, message_pieces, rollout_path, subject_pieces};
 use crate::ui::page::plot::MetricPlot;
 use crate::ui::page::timeline::{TimelineNode, timeline};
-use crate::ui::page::{CaseList, PageFrame, RepositoryLinks, StateBadge, cause};
+use crate::ui::page::{CaseList, ChangeTables, PageFrame, RepositoryLinks, StateBadge, cause};
 
 /// How many pods of a version are drawn.
 const MAX_DOTS: u32 = 24;
@@ -167,6 +167,11 @@ impl<'a> AgentPage<'a> {
         CaseList::of_records(
             self.details.rollout.iter().flat_map(|rollout| &rollout.metrics).map(|metric| &metric.record),
         )
+    }
+
+    fn changes(&self) -> ChangeTables {
+        let records = self.details.rollout.iter().flat_map(|rollout| &rollout.metrics).map(|metric| &metric.record);
+        ChangeTables::new(records.map(|record| (record.name.as_str(), record.response_changes())))
     }
 
     /// What all cases of each metric add up to.

@@ -13,6 +13,7 @@ mod overview;
 mod plot;
 mod query;
 mod report;
+mod responses;
 #[cfg(test)]
 mod tests;
 mod timeline;
@@ -34,6 +35,7 @@ pub(crate) use list::ListPage;
 pub(crate) use overview::{AgentOverview, ListedAgent};
 pub(crate) use query::{ListQuery, Paging};
 pub(crate) use report::{MetricVerdict, ReportPage, ReportVerdict};
+pub(crate) use responses::ChangeTables;
 
 /// How many problems of sources are on top of a page.
 const MAX_WARNINGS: usize = 10;

@@ -5,7 +5,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use sha2::{Digest as _, Sha256};
 
-use super::{CaseList, StateBadge};
+use super::{CaseList, ChangeTables, StateBadge};
 
 const STYLE: &str = include_str!("../assets/page.css");
 const SCRIPT: &str = include_str!("../assets/cases.js");
@@ -17,6 +17,7 @@ pub(crate) struct ReportPage {
     pub(crate) template: String,
     pub(crate) verdict: ReportVerdict,
     pub(crate) metrics: Vec<MetricVerdict>,
+    pub(crate) changes: ChangeTables,
     pub(crate) cases: CaseList,
 }
 

@@ -10,7 +10,6 @@ use super::{assert_none, entries, root};
 
 const API: &[&str] = &[
     "names",
-    "waiver",
     "duration",
     "crds",
     "conditions",
@@ -28,6 +27,7 @@ const API: &[&str] = &[
     "neighbours",
     "agent",
     "analysis",
+    "waiver",
 ];
 
 const MANIFEST: &[&str] =

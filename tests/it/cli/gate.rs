@@ -108,6 +108,39 @@ fn eval_shows_its_wait_for_an_outage_and_then_rejects_a_lasting_one() {
 }
 
 #[test]
+fn eval_names_a_loss_with_one_example_and_shows_what_has_changed() {
+    let shop = ShoeShop::start();
+    let case = |topic| json!({"turns": [{"message": format!("Tell me about {topic}")}]});
+    let tests = ["boots", "heels", "laces", "soles"].map(case);
+    let conversation = json!({"protocol": "openai", "compareResponses": true, "tests": tests});
+    let metric = json!({
+        "name": "smoke", "interval": "1m", "count": 1, "successCondition": "result[0] >= 1",
+        "provider": {"conversation": conversation},
+    });
+    let template = json!({
+        "apiVersion": "omnia.altairalabs.ai/v1alpha1", "kind": "RolloutAnalysis",
+        "metadata": {"name": "smoke", "namespace": "default"}, "spec": {"metrics": [metric]},
+    });
+    let directory = repository(&[("smoke.yaml", &template.to_string())]);
+    assert!(!serin_in(directory.path(), &["check"]).stderr.contains("compareResponses"));
+    let eval = |release| format!("eval smoke --url={} --baseline-url={}", shop.url(1, release), shop.url(1, "expert"));
+
+    expect(&directory, &(eval("expert") + " --report=report.html"), 0, &["RESPONSES", "mean length", "mean latency"]);
+    assert!(fs::read_to_string(directory.path().join("report.html")).unwrap().contains("<td>mean length"));
+    let notes = ["waiting: the candidate gave one text", "the candidate gives one text to most messages"];
+    let text = expect(&directory, &eval("apologizing"), 1, &notes);
+    assert_eq!(text.matches("Sorry, something went wrong.").count(), 1, "{text}");
+    let report: Value = serde_json::from_str(&expect(&directory, &(eval("apologizing") + " -ojson"), 1, &[])).unwrap();
+    let metric = &report["metrics"][0];
+    assert_eq!([&metric["loss"]["kind"], &metric["cases"][0]["result"]], ["oneText", "failed"]);
+    assert_eq!(metric["changes"]["characters"]["candidate"], 28);
+
+    fs::write(directory.path().join("smoke.yaml"), template.to_string().replace("compareResponses", "confirm"))
+        .unwrap();
+    assert!(serin_in(directory.path(), &["check"]).stderr.contains("set `compareResponses: true`"));
+}
+
+#[test]
 fn refused_questions_are_left_out_and_one_apology_is_no_pass() {
     let shop = ShoeShop::start();
     let init = |release| format!("init --url={} --purpose=Shoes {}", shop.url(1, release), judge_flags(&shop));

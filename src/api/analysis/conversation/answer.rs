@@ -6,6 +6,7 @@ use std::time::Duration;
 use serde::Serialize;
 use serde_json::Value;
 
+use crate::api::analysis::responses::ResponseTraits;
 use crate::object::non_null;
 use crate::text::shorten;
 
@@ -34,6 +35,8 @@ pub(crate) struct Answer {
     /// Whether the response says that it comes from a cache.
     pub(crate) is_cached: bool,
     pub(crate) unshown: UnshownData,
+    /// With `compareResponses`, what the response carries besides the text.
+    pub(crate) traits: ResponseTraits,
     /// With a simulated user, the turns that this answer joins.
     pub(crate) exchanges: Vec<Exchange>,
 }
@@ -103,12 +106,16 @@ const ARGUMENT_FIELDS: [&str; 6] =
 impl ToolCall {
     /// Reads a name, or an object with a name. Arguments can be JSON in a string.
     pub(crate) fn read(call: &Value) -> Option<Self> {
-        let name = call.as_str().or_else(|| NAME_FIELDS.iter().find_map(|field| call.pointer(field)?.as_str()))?;
+        let name = Self::name_in(call)?;
         let arguments = match Self::arguments_in(call) {
             Some(Value::String(text)) => serde_json::from_str(text).ok(),
             other => other.cloned(),
         };
         Some(Self { name: name.to_owned(), arguments })
+    }
+
+    pub(crate) fn name_in(call: &Value) -> Option<&str> {
+        call.as_str().or_else(|| NAME_FIELDS.iter().find_map(|field| call.pointer(field)?.as_str()))
     }
 
     pub(crate) fn arguments_in(call: &Value) -> Option<&Value> {

@@ -260,7 +260,12 @@ impl Assertion {
             Expectation::Cost(limit) => {
                 answer.cost.ok_or("`cost` needs counts of tokens, and the response has none")? <= *limit
             }
-            Expectation::Tools(_, expected) => expected.passes(&answer.tool_calls, self.is_negated)? != self.is_negated,
+            Expectation::Tools(_, expected) => {
+                // A call that waits for approval has done nothing that an assertion forbids.
+                let mut calls = answer.tool_calls.clone();
+                calls.retain(|call| !self.is_negated || !answer.traits.awaited.contains(&call.name));
+                expected.passes(&calls, self.is_negated)? != self.is_negated
+            }
             Expectation::Rubric { threshold, .. } => judgement
                 .as_ref()
                 .ok_or("llm-rubric needs a judge")

@@ -49,6 +49,8 @@ pub(crate) struct TestTurn {
     pub(crate) searches_calls: bool,
     /// Whether the message is sent with a variation that no cache has seen.
     pub(crate) is_varied: bool,
+    /// Whether `compareResponses` needs to know what the response carries.
+    pub(crate) is_compared: bool,
     /// The warning for assertions that are indented too far.
     pub(super) misplaced: Option<TestsError>,
 }
@@ -57,6 +59,7 @@ impl TestCase {
     /// A warning if the case accepts more answers than its author probably intends.
     pub(crate) fn warning(&self, query: &ConversationQuery) -> Option<TestsError> {
         let is_checked = query.is_pairwise()
+            || query.compares_responses()
             || self.turns.iter().flat_map(|turn| &turn.assertions).any(|assertion| assertion.weight > 0.0);
         let misplaced = self.turns.iter().find_map(|turn| turn.misplaced.clone());
         if self.confirm == Some(true) && !query.confirms() {

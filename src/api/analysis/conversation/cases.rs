@@ -303,6 +303,7 @@ impl<'a> CaseReader<'a> {
             names_tags: REASONING_TAGS.iter().any(is_named),
             searches_calls: false,
             is_varied: false,
+            is_compared: false,
             misplaced,
             message,
             request: None,

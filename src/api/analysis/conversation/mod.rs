@@ -79,6 +79,7 @@ pub struct ConversationQuery {
     /// `None`: the judge does not compare the versions.
     pub(crate) pairwise: Option<PairwiseSettings>,
     pub(crate) confirm: Option<bool>,
+    pub(crate) compare_responses: Option<bool>,
     /// What Serin sends to find out whether stable answers. `None`: the start of the first cases.
     pub(crate) check_message: Option<String>,
     /// The name of the Secret with the credential for the agent.
@@ -117,6 +118,11 @@ impl ConversationQuery {
     /// Whether each case runs on both versions, and is repeated after a miss.
     pub(crate) fn confirms(&self) -> bool {
         self.confirm == Some(true)
+    }
+
+    /// Whether stable's responses are the expectation. That implies `confirm`.
+    pub(crate) fn compares_responses(&self) -> bool {
+        self.compare_responses == Some(true)
     }
 
     pub(crate) fn is_pairwise(&self) -> bool {
@@ -214,6 +220,11 @@ impl SpecReader {
         if timeout.is_some_and(|timeout| timeout.is_zero() || timeout > MAX_TIMEOUT) {
             self.error(field("timeout"), format!("must be more than 0s and at most {}", render_duration(MAX_TIMEOUT)));
         }
+        let compare_responses = value["compareResponses"].as_bool();
+        let mut confirm = value["confirm"].as_bool();
+        if compare_responses == Some(true) && confirm.replace(true) == Some(false) {
+            self.error(field("confirm"), "must not be false with compareResponses; set it in single cases instead");
+        }
         let protocol = self.protocol(path, value);
         let concurrency = non_null(value, "/concurrency");
         Some(ConversationQuery {
@@ -221,7 +232,8 @@ impl SpecReader {
             judge: non_null(value, "/judge").map(|_| self.name(path, value, "/judge/providerRef/name")),
             secret: non_null(value, "/secretRef").map(|_| self.name(path, value, "/secretRef/name")),
             login: self.login(path, value).map(Box::new),
-            confirm: value["confirm"].as_bool(),
+            confirm,
+            compare_responses,
             check_message: text(value, "/checkMessage"),
             protocol,
             path: url_path,

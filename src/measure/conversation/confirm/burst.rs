@@ -1,11 +1,12 @@
-//! A burst of errors is one event. Before missing answers or refusals reject a candidate, their
-//! cases start again after a pause. Pure.
+//! A burst of errors is one event. Before missing answers, refusals or an error message reject a
+//! candidate, their cases start again after a pause. Pure.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::case_record::CaseRecord;
 use super::ledger::{TryLedger, without_prefix};
+use super::losses::LossStanding;
 use crate::api::analysis::confirm::{CaseFinding, ExcessMisses};
 use crate::api::analysis::pairwise::PairOutcome;
 use crate::text::counted;
@@ -45,12 +46,14 @@ impl TryLedger {
             let is_throttled = others.throttling.is_some() && record.tries.iter().any(|tried| tried.was_refused);
             record.may_repeat && (is_throttled || record.tries.iter().any(|tried| !tried.candidate.is_answer()))
         };
-        let numbers = self.numbers_where(is_hit);
+        let mut with_stock_text = self.with_stock_text();
+        with_stock_text.retain(|number| self.records[number].may_repeat);
+        let numbers = &self.numbers_where(is_hit) | &with_stock_text;
         let fails = others.has_lost_comparison || others.throttling.is_some() || self.has_failure();
         if self.has_paused || numbers.is_empty() || !fails {
             return None;
         }
-        if others.has_lost_comparison && !self.has_many_forfeits(&numbers) {
+        if others.has_lost_comparison && with_stock_text.is_empty() && !self.has_many_forfeits(&numbers) {
             return None;
         }
         let discarded = Vec::from_iter(numbers.iter().filter_map(|number| self.records.remove_entry(number)));
@@ -61,6 +64,7 @@ impl TryLedger {
         self.judged.retain(|number, _| !numbers.contains(number));
         self.has_paused = true;
         let cause = match &self.last_error_of_candidate {
+            _ if 2 * with_stock_text.len() > numbers.len() => "gave one text to different messages".to_owned(),
             Some(error) => format!("gave no answer ({})", without_prefix(error)),
             None => "refused requests (HTTP status 429 or 503)".to_owned(),
         };
@@ -74,7 +78,8 @@ impl TryLedger {
         let fails = |record: &CaseRecord| {
             self.is_decisive(record) || record.may_repeat && self.finding(record) == CaseFinding::Failed
         };
-        self.records.values().any(fails) || self.excess().is_some()
+        let has_loss = matches!(self.loss_standing(), LossStanding::Confirmed(_));
+        has_loss || self.records.values().any(fails) || self.excess().is_some()
     }
 
     fn has_many_forfeits(&self, numbers: &BTreeSet<usize>) -> bool {

@@ -1,11 +1,13 @@
 //! The tries of one case, and what they show. Pure.
 
+use super::response_pair::ResponsePair;
 use crate::api::analysis::confirm::{CaseFinding, CaseTries, MAX_TRIES};
 use crate::api::analysis::conversation::TestCase;
 use crate::measure::conversation::CaseAttempt;
 use crate::measure::conversation::throttling::{LastResponse, RequestCounts};
 use crate::rollout::state::cases::{FailedCase, StableResult};
 use crate::rollout::state::confirmation::ConfirmedCase;
+use crate::rollout::state::transcript::CaseTranscript;
 use crate::text::without_controls;
 
 /// What one version has made of one try.
@@ -51,7 +53,7 @@ pub(super) struct CaseTry {
     pub(super) stable: Option<TryResult>,
     /// Whether the candidate has responded with 429 or 503.
     pub(super) was_refused: bool,
-    /// Whether an error of either version had `x-should-retry: false`.
+    /// Whether an error had `x-should-retry: false`, or the candidate has skipped an approval.
     pub(super) forbids_retry: bool,
     /// Whether the measurement has waited for the end of a burst before.
     pub(super) follows_pause: bool,
@@ -82,6 +84,15 @@ pub(super) struct CaseRecord {
     pub(super) duplicate: Option<usize>,
     /// The most telling miss of the candidate.
     pub(super) failed: Option<FailedCase>,
+    /// With `compareResponses`, the tries in which the candidate has answered.
+    pub(super) responses: Vec<ResponsePair>,
+    pub(super) example: Option<LossExample>,
+}
+
+/// The try that is shown if the case has a loss.
+pub(super) struct LossExample {
+    pub(super) pair: ResponsePair,
+    pub(super) transcript: CaseTranscript,
 }
 
 impl CaseRecord {
@@ -96,6 +107,8 @@ impl CaseRecord {
             tries: Vec::new(),
             duplicate: None,
             failed: None,
+            responses: Vec::new(),
+            example: None,
         }
     }
 
@@ -129,8 +142,11 @@ impl CaseRecord {
 
     /// Whether the case may run again although it is decided. It must be safe for stable.
     pub(super) fn has_spare_try(&self) -> bool {
-        let counts = self.counts();
-        self.may_repeat && counts.stable.passed > 0 && counts.candidate.tries < MAX_TRIES
+        self.has_tries_left() && self.counts().stable.passed > 0
+    }
+
+    pub(super) fn has_tries_left(&self) -> bool {
+        self.may_repeat && self.counts().candidate.tries < MAX_TRIES
     }
 
     /// How many of the last tries were silent.

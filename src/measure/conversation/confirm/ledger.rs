@@ -5,6 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::ConfirmError;
 use super::case_record::{CaseRecord, CaseTry, TryResult};
+use super::losses::{LossStanding, ResponseRules, SEES_LITTLE};
+use super::lost_cases::FoundLoss;
+use super::response_pair::SuspectedLoss;
 use super::running::EarlierFailures;
 use super::wording::CaseWording;
 use crate::api::analysis::confirm::{CaseFinding, ExcessKind, ExcessMisses, MAX_TRIES, PairedTries};
@@ -47,7 +50,7 @@ pub(crate) struct TryLedger {
     /// How often each case has run, including discarded tries.
     serials: BTreeMap<usize, u32>,
     /// Cases that the next attempt starts again.
-    outdated: BTreeSet<usize>,
+    pub(super) outdated: BTreeSet<usize>,
     /// Cases that fail on both versions, and get one more try. They start again if either passes.
     doubted: BTreeSet<usize>,
     wordings: BTreeMap<usize, CaseWording>,
@@ -55,6 +58,11 @@ pub(crate) struct TryLedger {
     cached: BTreeMap<usize, CachedCase>,
     /// Whether the measurement has waited for the end of a burst of errors.
     pub(super) has_paused: bool,
+    /// Set with `compareResponses`.
+    pub(super) response_rules: Option<ResponseRules>,
+    /// The loss that the current round of repeats is about.
+    pub(super) repeated_loss: Option<SuspectedLoss>,
+    pub(super) found_loss: Option<FoundLoss>,
     warnings: BTreeSet<String>,
     last_miss_of_candidate: String,
     pub(super) last_error_of_candidate: Option<String>,
@@ -91,6 +99,7 @@ impl TryLedger {
     pub(super) fn begin_attempt(&mut self, total: usize, has_stable: bool) {
         self.total = total;
         self.stable = if has_stable { StableRole::Compared } else { StableRole::Missing };
+        self.repeated_loss = None;
         self.cached.retain(|_, case| !case.may_resend);
         for number in std::mem::take(&mut self.outdated) {
             if self.records.get(&number).is_none_or(|record| record.may_repeat) {
@@ -170,7 +179,8 @@ impl TryLedger {
 
     /// `None`: the case has no try.
     pub(crate) fn case(&self, number: usize) -> Option<ConfirmedCase> {
-        self.records.get(&number).map(|record| record.to_confirmed(self.finding(record)))
+        let record = self.records.get(&number)?;
+        self.lost_case(record).or_else(|| Some(record.to_confirmed(self.finding(record))))
     }
 
     /// Adds a `result`, which was not graded if `tried` is `None`. See [`CaseRecord::add`].
@@ -252,6 +262,16 @@ impl TryLedger {
         if self.has_only_candidate_answered() && !self.numbers_with(CaseFinding::FailingOnBoth).is_empty() {
             self.stable = StableRole::Down;
         }
+        // A loss comes first, because it explains the misses of single cases.
+        self.repeated_loss = None;
+        match self.loss_standing() {
+            LossStanding::None => {}
+            LossStanding::Confirmed(_) => return Vec::new(),
+            LossStanding::Open(suspected, open) => {
+                self.repeated_loss = Some(suspected);
+                return open.into_iter().take(width).collect();
+            }
+        }
         if self.records.values().any(|record| self.is_decisive(record)) || self.lacks_evidence() {
             return Vec::new();
         }
@@ -301,9 +321,11 @@ impl TryLedger {
     /// `throttling` is set if the candidate is throttled more than stable.
     pub(super) fn confirmation(&self, throttling: Option<ExcessMisses>) -> Confirmation {
         // The repeats of a broken case are no second finding.
-        let excess =
-            if self.numbers_with(CaseFinding::Broken).is_empty() { self.excess().or(throttling) } else { None };
-        Confirmation::new(self.records.keys().filter_map(|number| self.case(*number)).collect(), excess)
+        let loss = self.found_loss.as_ref().map(|found| found.confirmed.clone());
+        let has_cause = loss.is_some() || !self.numbers_with(CaseFinding::Broken).is_empty();
+        let excess = if has_cause { None } else { self.excess().or(throttling) };
+        let cases = self.records.keys().filter_map(|number| self.case(*number)).collect();
+        Confirmation { loss, changes: self.response_changes(), ..Confirmation::new(cases, excess) }
     }
 
     /// Whether only stable could show that the candidate's failures are new, and it is down.
@@ -357,7 +379,11 @@ impl TryLedger {
 
     /// The value is the share of cases that do not count against the candidate. The first tries
     /// stand in for the samples of a `verdict`, which a failed candidate does not get.
-    pub(super) fn observation(&self, confirmation: Confirmation) -> Result<Observation, String> {
+    pub(super) fn observation(
+        &self,
+        confirmation: Confirmation,
+        answers: FailedAnswers,
+    ) -> Result<Observation, String> {
         let mut findings = Vec::from_iter(self.records.values().map(|record| (self.finding(record), record)));
         findings.sort_by_key(|(finding, record)| (*finding, !record.is_required));
         let excess = confirmation.excess.map(|excess| excess.kind);
@@ -367,11 +393,12 @@ impl TryLedger {
         let mut failures = 0;
         for (finding, record) in findings {
             cases.total += 1;
-            cases.passed += u32::from(finding.is_pass());
-            cases.failed.extend(record.to_failed(finding));
+            let has_loss = self.lost_case(record).is_some();
+            cases.passed += u32::from(finding.is_pass() && !has_loss);
+            cases.failed.extend(record.to_failed(finding).filter(|_| !has_loss));
             cases.waivable.extend(record.waivable(finding, excess.is_some()));
             cases.has_unanswered_failure |= finding.is_failure() && !record.has_answer();
-            failures += u32::from(finding.is_failure());
+            failures += u32::from(finding.is_failure() || has_loss);
             if record.is_required && (finding.is_pass() || finding.is_failure()) {
                 required.total += 1;
                 required.passed += u32::from(finding.is_pass());
@@ -380,6 +407,7 @@ impl TryLedger {
             first_tries =
                 first_tries.and(PairCounts::of_case([candidate.is_pass(), stable.is_some_and(TryResult::is_pass)]));
         }
+        cases.failed.splice(..0, self.loss_example(answers));
         cases.failed.truncate(MAX_FAILED_CASES);
         cases.waivable.truncate(MAX_WAIVED_CASES);
         cases.has_unanswered_failure |=
@@ -404,7 +432,14 @@ impl TryLedger {
         let why = stable_error(self.last_error_of_stable.as_deref());
         let is_down = self.stable == StableRole::Down || self.has_only_candidate_answered();
         let of_stable = is_down.then(|| format!("stable has answered no case: {why}"));
-        of_stable.iter().chain(&self.warnings).take(MAX_WARNINGS).map(|warning| inert(warning)).collect()
+        let of_texts = self.has_one_text_on_both().then(|| SEES_LITTLE.to_owned());
+        of_stable
+            .iter()
+            .chain(&of_texts)
+            .chain(&self.warnings)
+            .take(MAX_WARNINGS)
+            .map(|warning| inert(warning))
+            .collect()
     }
 
     pub(super) fn finding(&self, record: &CaseRecord) -> CaseFinding {
@@ -479,7 +514,7 @@ fn stable_error(last: Option<&str>) -> &str {
     last.unwrap_or(EMPTY_ANSWER)
 }
 
-fn no_answer(miss: &str) -> NoValue {
+pub(super) fn no_answer(miss: &str) -> NoValue {
     NoValue::new(MeasurementError::NoAnswer, format!("the app gives no answer ({})", without_prefix(miss)))
 }
 

@@ -7,6 +7,7 @@
 //! | `wording` | when repeats need a variation, to get past a cache |
 //! | `case_record` | what the tries of one case show |
 //! | `ledger` | which cases run next, and what all tries add up to |
+//! | `response_pair`, `losses`, `lost_cases` | `compareResponses`: one try, all tries, and the result |
 //! | `burst` | when missing answers get a second chance |
 //! | `load` | how many cases run at the same time |
 //! | `running` | the findings about a version that runs alone |
@@ -16,6 +17,9 @@ mod burst;
 mod case_record;
 mod ledger;
 mod load;
+mod losses;
+mod lost_cases;
+mod response_pair;
 mod running;
 mod sampling;
 mod tries;
@@ -31,6 +35,7 @@ use super::{
 };
 use crate::api::VerdictRule;
 use crate::api::analysis::conversation::TestCase;
+use crate::api::analysis::responses::Loss;
 use crate::measure::no_value::NoValue;
 use crate::measure::{Observation, Places};
 use crate::rollout::state::pairwise::PairwiseResult;
@@ -39,6 +44,7 @@ use burst::OtherFindings;
 pub(crate) use burst::{ErrorBursts, OUTAGE_WAIT};
 pub(crate) use ledger::TryLedger;
 pub(crate) use load::LoadLimit;
+pub(crate) use losses::ResponseRules;
 pub(crate) use running::EarlierFailures;
 
 /// Gets each try with the number of its case, and whether it is now the one to show for the case.
@@ -111,7 +117,10 @@ impl ConfirmedRun<'_> {
 
         // 3. The result. Only a pass needs further evidence.
         self.pause_after_burst(OtherFindings { has_lost_comparison: has_lost, throttling: log.refusals.excess() })?;
+        self.ledger().settle_losses()?;
         let confirmation = self.ledger().confirmation(log.refusals.excess());
+        // The judge's opinion of an apology would distract from the cause.
+        let is_explained = confirmation.loss.as_ref().is_some_and(|confirmed| confirmed.loss == Loss::OneText);
         let fails = has_lost || confirmation.fails() && !self.ledger().needs_stable(self.is_stable_optional);
         if !fails {
             self.ledger().check_caches()?;
@@ -123,8 +132,12 @@ impl ConfirmedRun<'_> {
         if !fails {
             self.ledger().check_evidence(self.is_stable_optional)?;
         }
-        let mut observed = self.ledger().observation(confirmation)?;
-        observed.details.pairwise = pairwise;
+        let mut observed = self.ledger().observation(confirmation, self.answers)?;
+        observed.details.pairwise = pairwise.filter(|_| !is_explained);
+        for number in 0..self.cases.len() {
+            let lost = self.ledger().lost_transcript(number);
+            lost.into_iter().for_each(|transcript| self.finished.missed.replace(number, transcript));
+        }
         observed.details.transcripts = self.finished.missed.worst(self.answers, |number| self.ledger().case(number));
         if !fails && let Some(rule) = self.verdict {
             self.sample(rule, &mut observed.details).await?;

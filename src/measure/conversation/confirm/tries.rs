@@ -9,19 +9,40 @@ use super::ConfirmedRun;
 use super::case_record::{CaseTry, TryResult};
 use super::ledger::CachedCase;
 use super::load::LoadSample;
+use super::response_pair::{ResponsePair, SuspectedLoss};
 use super::wording::{VariationTrial, Wording};
 use crate::api::analysis::conversation::TestCase;
 use crate::measure::conversation::cache_marks::SEEN_CACHE;
-use crate::measure::conversation::runner::TryKind;
+use crate::measure::conversation::runner::{TryKind, TurnFailure};
 use crate::measure::conversation::throttling::{LastResponse, RequestCounts, names_rate_limit};
 use crate::measure::conversation::{CaseAttempt, CaseResult, CaseRunner, Comparison, JudgedPair};
 use crate::measure::no_value::NoValue;
 use crate::workload::AgentSide;
 
 /// A try that does not count yet.
+#[derive(Clone)]
 struct SentTry {
     tried: CaseTry,
     result: CaseResult,
+    responses: Option<ResponsePair>,
+}
+
+impl SentTry {
+    /// The same try, which a version also misses if it shows the `suspected` loss.
+    fn graded_by(mut self, suspected: Option<&SuspectedLoss>) -> Self {
+        let Some(suspected) = suspected else { return self };
+        let Some(of_loss) = self.responses.as_ref().and_then(|pair| suspected.in_try(pair)) else { return self };
+        let miss = || Some(TurnFailure::new(0, 1, suspected.loss.to_string()));
+        if !of_loss.candidate_passes {
+            self.tried.candidate = TryResult::Wrong;
+            self.result.candidate.failure = miss();
+        }
+        if let (false, Some(Ok(stable))) = (of_loss.stable_passes, &mut self.result.stable) {
+            self.tried.stable = Some(TryResult::Wrong);
+            stable.failure = miss();
+        }
+        self
+    }
 }
 
 impl ConfirmedRun<'_> {
@@ -37,17 +58,21 @@ impl ConfirmedRun<'_> {
         let mut on_trial = Vec::new();
         loop {
             let wording = self.ledger().wording(number).next;
-            let sent = match wording {
+            let mut sent = match wording {
                 Wording::Original | Wording::Settled => self.send(number, case, comparison).await?,
                 Wording::OnTrial(_) | Wording::Varied => self.send(number, &case.varied(), comparison).await?,
             };
+            let graded = sent.clone().graded_by(self.ledger().repeated_loss.as_ref());
             let may_resend = case.may_repeat() && !sent.tried.forbids_retry;
             let cached_side = self.unusable_side(number, &sent, may_resend);
             let is_cached = cached_side.is_some();
             if wording == Wording::Original && may_resend {
-                self.ledger().wording(number).add(sent.tried, &sent.result, is_cached);
+                self.ledger().wording(number).add(graded.tried, &graded.result, is_cached);
                 if is_cached {
                     continue;
+                }
+                if let Some(pair) = &mut sent.responses {
+                    pair.may_be_cached = self.ledger().wording(number).ends_with_duplicate;
                 }
             }
             if let Some(side) = cached_side {
@@ -55,7 +80,7 @@ impl ConfirmedRun<'_> {
                 return Ok(());
             }
             let (Wording::OnTrial(reference), true) = (wording, may_resend) else { return self.count(number, sent) };
-            trial.add(reference, sent.tried, &sent.result);
+            trial.add(reference, graded.tried, &graded.result);
             on_trial.push(sent);
             self.ledger().wording(number).decide(reference, &trial);
             if self.ledger().wording(number).next == Wording::Varied {
@@ -73,7 +98,7 @@ impl ConfirmedRun<'_> {
         self.ledger().warn(SEEN_CACHE);
         // An earlier answer of stable is one real try. But a shared cache returns the candidate's.
         let may_hide_miss = !may_resend && !self.cases[number].is_required && result.passes() == [false, false];
-        let is_compared = result.judged.is_some();
+        let is_compared = result.judged.is_some() || sent.responses.is_some();
         let is_useless_copy = (may_hide_miss || is_compared) && result.has_equal_answers();
         let is_repeat = self.ledger().serial(number) > 1;
         (side == AgentSide::Candidate || is_useless_copy || is_repeat).then_some(side)
@@ -95,7 +120,9 @@ impl ConfirmedRun<'_> {
         let of_candidate = log.refusals.get(&id, AgentSide::Candidate).unwrap_or_default();
         let of_stable = log.refusals.get(&id, AgentSide::Stable);
         let all_counts = || [Some(of_candidate), of_stable].into_iter().flatten();
-        let forbids_retry = all_counts().any(|counts| counts.forbids_retry);
+        let responses = self.ledger().responses_in(case, &result);
+        let skips_approval = responses.as_ref().is_some_and(ResponsePair::skips_approval);
+        let forbids_retry = skips_approval || all_counts().any(|counts| counts.forbids_retry);
         // While stable is at its rate limit, a miss cannot be confirmed, and repeats add load.
         if let Some((Err(why), counts)) = result.stable.as_ref().zip(of_stable)
             && (counts.is_postponed || counts.last_response == LastResponse::RateLimit || names_rate_limit(why))
@@ -122,13 +149,17 @@ impl ConfirmedRun<'_> {
         if let Some(wait) = all_counts().filter_map(RequestCounts::open_wait).max() {
             sleep(wait).await;
         }
-        Ok(SentTry { tried, result })
+        Ok(SentTry { tried, result, responses })
     }
 
-    fn count(&self, number: usize, SentTry { tried, result }: SentTry) -> Result<(), NoValue> {
+    fn count(&self, number: usize, SentTry { tried, result, responses }: SentTry) -> Result<(), NoValue> {
         let case = &self.cases[number];
         let is_graded = !result.judged.as_ref().is_some_and(JudgedPair::is_ungraded);
-        let is_shown = self.ledger().add(number, case, is_graded.then_some(tried), &result, self.answers);
+        let mut is_shown = self.ledger().add(number, case, is_graded.then_some(tried), &result, self.answers);
+        if let Some(pair) = responses {
+            is_shown |= pair.skips_approval();
+            self.ledger().add_responses(number, pair, result.transcript(case));
+        }
         match self.observer {
             Some(observer) => observer(number, result, is_shown),
             None => self.finished.missed.add(number, case, &result, is_shown),

@@ -11,6 +11,7 @@ use uuid::Uuid;
 use super::ChatSession;
 use crate::api::analysis::conversation::protocol::A2aVersion;
 use crate::api::analysis::conversation::{Answer, TestTurn};
+use crate::measure::conversation::contents::ContentsReader;
 use crate::measure::conversation::line::Line;
 use crate::measure::conversation::reasoning::is_reasoning;
 use crate::measure::conversation::response::AgentResponse;
@@ -120,7 +121,9 @@ impl ChatSession for A2aContext {
             other => return Err(format!("the task has the state {:?}", shorten(other, MAX_STATE))),
         }
         texts.retain(|text| !text.is_empty());
-        Ok(texts.join("\n").into())
+        let mut contents = ContentsReader::for_turn(turn);
+        contents.add_body(&result);
+        Ok(contents.finish(texts.join("\n").into()))
     }
 }
 

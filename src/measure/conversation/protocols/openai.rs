@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use super::ChatSession;
 use crate::api::analysis::conversation::{Answer, TestTurn, TokenCounts};
+use crate::measure::conversation::contents::ContentsReader;
 use crate::measure::conversation::endpoint::within_limit;
 use crate::measure::conversation::events::CUT_OFF;
 use crate::measure::conversation::line::Line;
@@ -44,11 +45,12 @@ impl ChatSession for ChatHistory {
             json_patch::merge(&mut request, fields);
         }
         let mut lacks_end = false;
+        let mut contents = ContentsReader::for_turn(turn);
         // Some servers send a stream although the request asks for none.
         let response = match AgentResponse::to(line, line.post(request.to_string())).await? {
-            AgentResponse::Whole(response) => response.json()?,
+            AgentResponse::Whole(response) => response.json().inspect(|body| contents.add_body(body))?,
             AgentResponse::Events(mut events) => {
-                let completion = completion_of(&mut events, turn).await?;
+                let completion = completion_of(&mut events, turn, &mut contents).await?;
                 lacks_end = events.lacks_end();
                 completion
             }
@@ -59,7 +61,7 @@ impl ChatSession for ChatHistory {
             None => return Err("the response is not a chat completion; check the protocol".to_owned()),
         };
         let message = &response["choices"][0]["message"];
-        if answer.trim().is_empty() && !message["tool_calls"][0].is_null() {
+        if answer.trim().is_empty() && !message["tool_calls"][0].is_null() && !contents.has_approval_request() {
             return Err("the agent asks its caller to run a tool, and Serin runs none".to_owned());
         }
         self.messages.push(json!({"role": "assistant", "content": answer}));
@@ -68,14 +70,19 @@ impl ChatSession for ChatHistory {
         let text = thinking.fold(answer.clone(), |answer, thinking| format!("Thinking: {thinking}\n\n{answer}"));
         let input = response["usage"]["prompt_tokens"].as_u64();
         let output = response["usage"]["completion_tokens"].as_u64();
-        Ok(Answer { tokens: TokenCounts { input, output }, lacks_end, ..text.into() })
+        Ok(contents.finish(Answer { tokens: TokenCounts { input, output }, lacks_end, ..text.into() }))
     }
 }
 
 /// Joins the chunks of a stream to the completion that a server would send without a stream.
-async fn completion_of(events: &mut EventStream, turn: &TestTurn) -> Result<Value, String> {
+async fn completion_of(
+    events: &mut EventStream,
+    turn: &TestTurn,
+    contents: &mut ContentsReader,
+) -> Result<Value, String> {
     let mut completion = json!({"choices": [{}]});
     while let Some(event) = events.next().await? {
+        contents.add_event(&event);
         let Some(chunk) = event.json()? else { continue };
         if chunk["usage"].is_object() {
             completion["usage"] = chunk["usage"].clone();

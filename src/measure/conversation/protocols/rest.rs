@@ -5,6 +5,7 @@ use serde_json::Value;
 
 use super::ChatSession;
 use crate::api::analysis::conversation::{Answer, TestTurn, TokenCounts};
+use crate::measure::conversation::contents::ContentsReader;
 use crate::measure::conversation::line::Line;
 use crate::measure::conversation::response::AgentResponse;
 
@@ -23,6 +24,8 @@ impl ChatSession for FunctionCalls {
             output => output.to_string(),
         };
         let [input, output] = ["input_tokens", "output_tokens"].map(|field| response["usage"][field].as_u64());
-        Ok(Answer { tokens: TokenCounts { input, output }, ..text.into() })
+        let mut contents = ContentsReader::for_turn(turn);
+        contents.add_body(&response);
+        Ok(contents.finish(Answer { tokens: TokenCounts { input, output }, ..text.into() }))
     }
 }

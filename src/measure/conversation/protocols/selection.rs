@@ -9,6 +9,7 @@ use crate::api::analysis::conversation::http_api::HttpApi;
 use crate::api::analysis::conversation::{Answer, TestTurn, TextReading, TokenCounts};
 use crate::api::analysis::json_path;
 use crate::measure::client::HttpResponse;
+use crate::measure::conversation::contents::ContentsReader;
 use crate::measure::conversation::endpoint::{MAX_ANSWER_BYTES, within_limit};
 use crate::measure::conversation::events::StreamEvent;
 use crate::measure::conversation::reasoning::{drop_reasoning, is_reasoning, names_reasoning};
@@ -19,7 +20,7 @@ use crate::measure::conversation::text_fields::is_structured_output;
 pub(super) const MAX_NAME_BYTES: usize = 512;
 
 /// The answer for a turn with only tool calls, because an empty answer would fail.
-const NO_TEXT: &str = "(no text)";
+pub(in crate::measure::conversation) const NO_TEXT: &str = "(no text)";
 
 /// What the paths have selected in a response so far.
 #[derive(Default)]
@@ -29,16 +30,17 @@ pub(in crate::measure::conversation) struct SelectedAnswer {
     pub(super) id: Option<String>,
     calls: CollectedCalls,
     searches_calls: bool,
+    contents: ContentsReader,
 }
 
 /// A body or an event.
-struct ResponsePart<'a> {
+struct ResponseDocument<'a> {
     root: &'a Value,
     /// A list with only this document. A filter tests the items of a list, but never the root.
     listed: Value,
 }
 
-impl ResponsePart<'_> {
+impl ResponseDocument<'_> {
     /// The values at `path`, and the value that they are in.
     fn select(&self, path: Option<&String>) -> Result<(Vec<&Value>, &Value), String> {
         let Some(path) = path else { return Ok((Vec::new(), self.root)) };
@@ -71,14 +73,16 @@ impl SelectedAnswer {
         response: AgentResponse,
         known: &mut CallCounts,
     ) -> Result<Self, String> {
-        let mut found = Self { searches_calls: turn.searches_calls, ..Self::default() };
+        let contents = ContentsReader::for_turn(turn);
+        let mut found = Self { searches_calls: turn.searches_calls, contents, ..Self::default() };
         let text = match response {
             AgentResponse::Whole(response) => found.read_body(api, &response, known)?,
             AgentResponse::Events(mut events) => found.read_events(api, turn, &mut events, known).await?,
         };
-        found.has_answer = text.is_some();
+        found.has_answer = text.is_some() || found.contents.has_approval_request();
         found.answer.text = within_limit(text.unwrap_or_default())?;
         found.answer.tool_calls = std::mem::take(&mut found.calls).into_calls();
+        found.answer = std::mem::take(&mut found.contents).finish(found.answer);
         let unshown = &mut found.answer.unshown;
         unshown.may_have_answer &= unshown.text.len() <= MAX_ANSWER_BYTES;
         if !turn.forbids_text() && !unshown.may_have_answer {
@@ -99,7 +103,8 @@ impl SelectedAnswer {
         {
             return Err(format!("JSON-RPC error {code}"));
         }
-        let document = ResponsePart { root, listed: json!([root]) };
+        self.contents.add_body(root);
+        let document = ResponseDocument { root, listed: json!([root]) };
         self.add_details(api, &document, known)?;
         match &api.answer_path {
             Some(path) => document.text(path),
@@ -117,8 +122,9 @@ impl SelectedAnswer {
         let mut selected = JoinedText::default();
         let mut guessed = GuessedText::default();
         while let Some(event) = events.next().await? {
+            self.contents.add_event(&event);
             let root = if api.has_paths() { event.json()? } else { None };
-            let document = ResponsePart { root: root.unwrap_or(&Value::Null), listed: json!([event.with_name()]) };
+            let document = ResponseDocument { root: root.unwrap_or(&Value::Null), listed: json!([event.with_name()]) };
             if let Some(path) = &api.answer_path {
                 self.select_text(path, &event, &document, &mut selected)?;
                 selected.end_event(&event);
@@ -163,7 +169,7 @@ impl SelectedAnswer {
         &mut self,
         path: &String,
         event: &StreamEvent,
-        document: &ResponsePart<'_>,
+        document: &ResponseDocument<'_>,
         selected: &mut JoinedText,
     ) -> Result<(), String> {
         let Some(text) = document.text(path)? else { return Ok(()) };
@@ -179,7 +185,7 @@ impl SelectedAnswer {
     fn add_details(
         &mut self,
         api: &HttpApi,
-        document: &ResponsePart<'_>,
+        document: &ResponseDocument<'_>,
         known: &mut CallCounts,
     ) -> Result<(), String> {
         self.calls.add(api, document.root, document.select(api.tool_calls_path.as_ref())?.0, known)?;
@@ -209,7 +215,7 @@ fn as_text(value: &Value) -> String {
 
 /// The ID that `idPath` selects in an event.
 pub(super) fn id_in_event(event: &StreamEvent, path: &String) -> Result<Option<String>, String> {
-    let document = ResponsePart { root: &event.data, listed: json!([event.with_name()]) };
+    let document = ResponseDocument { root: &event.data, listed: json!([event.with_name()]) };
     select_id(document.select(Some(path))?.0.pop(), "idPath", path)
 }
 

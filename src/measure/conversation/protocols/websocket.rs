@@ -13,6 +13,7 @@ use super::ChatSession;
 use super::openai::joined;
 use crate::api::analysis::conversation::{Answer, TestTurn};
 use crate::measure::client::cause;
+use crate::measure::conversation::contents::ContentsReader;
 use crate::measure::conversation::endpoint::within_limit;
 use crate::measure::conversation::line::{Line, refusal};
 use crate::text::shorten;
@@ -84,8 +85,12 @@ impl ChatSession for FacadeSession {
     async fn say(&mut self, _line: &Line<'_>, turn: &TestTurn) -> Result<Answer, String> {
         self.send(json!({"type": "message", "session_id": self.id, "content": turn.message})).await?;
         let mut chunks = String::new();
+        let mut contents = ContentsReader::for_turn(turn);
         loop {
             let frame = self.receive().await?;
+            // A frame has its call in `tool_call`, and its type would hide that field.
+            contents.add_body(&json!({"tool_call": frame["tool_call"]}));
+            contents.add_body(&frame);
             let content = frame["content"].as_str().unwrap_or_default();
             match frame["type"].as_str() {
                 Some("chunk") => chunks = within_limit(chunks + content)?,
@@ -99,7 +104,8 @@ impl ChatSession for FacadeSession {
                 }
                 Some("done") => {
                     let forms = [content.to_owned(), joined(&frame["parts"]), chunks];
-                    return Ok(forms.into_iter().find(|text| !text.is_empty()).unwrap_or_default().into());
+                    let text = forms.into_iter().find(|text| !text.is_empty()).unwrap_or_default();
+                    return Ok(contents.finish(text.into()));
                 }
                 _ => {}
             }

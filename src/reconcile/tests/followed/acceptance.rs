@@ -1,6 +1,7 @@
 //! What a rejection says and keeps, and what `serin.dev/accept` waives.
 
 use super::*;
+use crate::api::analysis::responses::Loss;
 use crate::api::waiver::{WaivedTests, Waiver};
 use crate::report::RolloutOutcome;
 use crate::report::history::RolloutHistory;
@@ -31,13 +32,13 @@ impl AgentTest {
         self.metrics.set_answers(Arc::new(script));
     }
 
-    fn last_rejection(&self) -> RejectedCandidate {
+    pub(super) fn last_rejection(&self) -> RejectedCandidate {
         let recorded = self.live(Kind::AGENT_ROLLOUT, "agent");
         RolloutState::read(&self.live_agent().unwrap(), recorded.as_deref()).rejected.pop().unwrap()
     }
 
     /// Commits the annotations of `serin retry --accept`, and releases a `prompt`.
-    fn accept(&mut self, prompt: &str) -> RolloutHistory {
+    pub(super) fn accept(&mut self, prompt: &str) -> RolloutHistory {
         self.accept_edited(prompt, |_| {})
     }
 
@@ -62,7 +63,11 @@ impl AgentTest {
 pub(super) fn with_each_record() -> AgentTest {
     let (mut test, _) = rejected(&format!("confirm: true, tests: [{POLITE}, {BRIEF}]"), |_| "go away");
     test.answer(|_| "well, go away");
-    test.accept_edited("rude", |tests| (tests.pairwise, tests.max_token_ratio) = (true, true));
+    test.accept_edited("rude", |tests| {
+        tests.pairwise = true;
+        tests.max_token_ratio = true;
+        tests.losses.insert(Loss::CutOff);
+    });
     test
 }
 

@@ -154,5 +154,8 @@ fn the_fixture_for_later_releases_has_the_records_about_images_stable_and_other_
         let live = test.live(Kind::AGENT_ROLLOUT, "agent").unwrap();
         states.push(serde_saphyr::to_string(&json!({"kind": "AgentRollout", "status": live.at("/status")})).unwrap());
     }
+    for status in super::responses::with_each_record() {
+        states.push(serde_saphyr::to_string(&json!({"kind": "AgentRollout", "status": status})).unwrap());
+    }
     fixtures::check_or_update("states.yaml", &states.join("---\n"));
 }

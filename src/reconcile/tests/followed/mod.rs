@@ -26,6 +26,7 @@ mod pins;
 mod release_check;
 mod released;
 mod renderer;
+mod responses;
 mod restarts;
 mod revert_scope;
 mod reverts;

@@ -15,9 +15,10 @@ const FILES: [&str; 5] =
 const DERIVED: [&str; 3] = ["summary", "replicas", "selector"];
 
 /// The fields that are emptied before a state is stored. Only histories and annotations have them.
-const NEVER_STORED: [&str; 6] = [
+const NEVER_STORED: [&str; 7] = [
     "ComparedCase.answers",
     "FailedCase.answers",
+    "ResponseTraits.items",
     "TakenMeasurement.transcripts",
     "TakenMeasurement.warnings",
     "VersionContent.applied",

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 
 use super::schedule::{check_time, has_come};
 use crate::api::analysis::Metric;
+use crate::api::analysis::responses::RememberedResponses;
 use crate::api::{ConversationQuery, Step};
 use crate::object::short_hash;
 use crate::rollout::input::context::AgentContext;
@@ -34,6 +35,7 @@ pub(super) struct CheckAttempt {
     pub(super) cause: CheckCause,
     /// The IDs of the cases that the version has not passed.
     pub(super) failing_cases: BTreeSet<String>,
+    pub(super) responses: RememberedResponses,
     /// Whether the check had failed before this attempt.
     pub(super) had_failed: bool,
     /// Whether its result is final.
@@ -113,6 +115,7 @@ pub(super) fn attempt(agent: &AgentContext<'_>, cause: CheckCause, next: &mut Tr
     }
 
     let mut failing_cases = BTreeSet::new();
+    let mut responses = RememberedResponses::default();
     let mut worst = AttemptResult { result: CheckOutcome::Passed, error: None };
     match &tests {
         Ok(tests) => {
@@ -120,6 +123,7 @@ pub(super) fn attempt(agent: &AgentContext<'_>, cause: CheckCause, next: &mut Tr
                 let result = judge(cause, metric, measurement, before.attempts);
                 worst = worst.max(AttemptResult { result, error: measurement.error().filter(|it| it.is_of_app()) });
                 failing_cases.extend(measurement.details.failing_cases.iter().cloned());
+                responses.update(&measurement.details.responses);
             }
         }
         Err(why) => worst.result = CheckOutcome::NotRun(why.clone()),
@@ -129,7 +133,7 @@ pub(super) fn attempt(agent: &AgentContext<'_>, cause: CheckCause, next: &mut Tr
     let had_failed = before.has_failed();
     let record = next.state.pods.running.check_mut(cause)?;
     *record = CheckRecord { at: agent.now, ..with_attempt(cause, before, worst) };
-    Some(CheckAttempt { cause, failing_cases, had_failed, has_ended: !record.is_open() })
+    Some(CheckAttempt { cause, failing_cases, responses, had_failed, has_ended: !record.is_open() })
 }
 
 /// The measurement of each metric. `None`: some of them are still requested.

@@ -4,6 +4,7 @@
 use super::changes;
 use super::check::{CheckAttempt, CheckTests};
 use super::readiness::{self, POD_POLL, Readiness};
+use crate::api::analysis::responses::RememberedResponses;
 use crate::api::duration::after;
 use crate::api::workload::checks_release;
 use crate::rollout::facts::Fact;
@@ -127,12 +128,14 @@ pub(super) fn note_attempt(attempt: CheckAttempt, state: &mut RolloutState) {
             }
             note_pass(state, &mut check);
             check.evidence.known_failures = Some(attempt.failing_cases);
+            check.evidence.responses.update(&attempt.responses);
             state.pods.running.retest = None;
         }
         CheckCause::TestsEdited => {
             if let Some(edited) = check.edited_tests.take_if(|edited| !edited.is_open()) {
                 check.test = edited;
                 check.evidence.known_failures = Some(attempt.failing_cases);
+                check.evidence.responses.update(&attempt.responses);
             }
         }
         CheckCause::FirstVersion | CheckCause::Rollback => {}
@@ -195,12 +198,14 @@ fn follow_rollout(agent: &AgentContext<'_>, next: &Transition, check: &mut Relea
         match fact {
             Fact::Started { .. } => {
                 evidence.rollout_failures.clear();
+                evidence.rollout_responses = RememberedResponses::default();
                 evidence.is_rollout_outdated = false;
             }
             Fact::Measured { rollout, metric, .. } => {
                 let results = agent.world.analysis.measurements.iter();
                 for result in results.filter(|it| it.target.rollout == *rollout && it.target.metric == *metric) {
                     evidence.rollout_failures.extend(result.details.failing_cases.iter().cloned());
+                    evidence.rollout_responses.update(&result.details.responses);
                 }
             }
             // A person has accepted these failures.
@@ -219,6 +224,7 @@ fn note_promotion(agent: &AgentContext<'_>, state: &RolloutState, check: &mut Re
     let has_all_steps = agent.state.active.iter().all(|rollout| rollout.completed_at.len() >= rollout.steps.len());
     let evidence = &mut check.evidence;
     let failures = std::mem::take(&mut evidence.rollout_failures);
+    evidence.responses = std::mem::take(&mut evidence.rollout_responses);
     evidence.follows_rollback = false;
     if !has_all_steps {
         // A person has promoted this version, so the next run only records what it fails.

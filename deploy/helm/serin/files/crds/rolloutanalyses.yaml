@@ -223,7 +223,7 @@ spec:
                                       x-kubernetes-preserve-unknown-fields: true
                                       description: A JSON merge patch for the request body of each turn, such as a user or a page. Requires the protocol http or openai.
                               testsFrom:
-                                description: A file in a ConfigMap that contains a list of tests or a promptfoo configuration.
+                                description: A file in a ConfigMap that contains a list of tests, a promptfoo configuration, questions, or recorded conversations.
                                 type: object
                                 required: [configMap, key]
                                 properties:
@@ -333,6 +333,9 @@ spec:
                               confirm: # not in Omnia
                                 type: boolean
                                 description: If true, each case runs on both versions, and is repeated if either misses it. One case that only the candidate keeps failing then fails the metric. Flaky cases, and cases that fail on both versions, do not.
+                              compareResponses: # not in Omnia
+                                type: boolean
+                                description: If true, the metric fails if the candidate gives one text to most messages, cuts off its answers, skips an approval, or loses a tool or another part of stable's responses. A case then needs only a message. Implies `confirm`.
                               checkMessage: # not in Omnia
                                 type: string
                                 minLength: 1

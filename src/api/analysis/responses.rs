@@ -1,0 +1,194 @@
+//! `conversation.compareResponses`: what a response carries, and what a candidate can lose.
+//!
+//! The state stores these types, so they have the names of tools and fields, but no answer.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use super::confirm::CaseTries;
+
+/// How many cases and parts the state remembers of the last good release.
+const MAX_REMEMBERED_CASES: usize = 100;
+const MAX_REMEMBERED_PARTS: usize = 400;
+
+/// The loss of an earlier kind explains that of a later one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum PartKind {
+    Tool,
+    /// Such as `<sources>...</sources>`.
+    Block,
+    /// A code fence with a language.
+    Fence,
+    /// The whole answer is valid JSON.
+    Json,
+    /// A list in the response that has items.
+    List,
+    Field,
+    Event,
+    Markdown,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct ResponsePart {
+    pub(crate) kind: PartKind,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub(crate) name: String,
+}
+
+impl ResponsePart {
+    pub(crate) fn new(kind: PartKind, name: &str) -> Self {
+        Self { kind, name: name.to_owned() }
+    }
+
+    /// Whether its loss fails a release. Harmless changes of a model add and remove the others.
+    pub(crate) fn is_guarded(&self) -> bool {
+        match self.kind {
+            PartKind::Tool | PartKind::Block | PartKind::Fence | PartKind::Json | PartKind::List => true,
+            PartKind::Field | PartKind::Event | PartKind::Markdown => false,
+        }
+    }
+}
+
+impl fmt::Display for ResponsePart {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let name = &self.name;
+        match self.kind {
+            PartKind::Tool => write!(f, "tool \"{name}\""),
+            PartKind::Block => write!(f, "block \"{name}\""),
+            PartKind::Fence => write!(f, "code fence \"{name}\""),
+            PartKind::Json => f.write_str("JSON format"),
+            PartKind::List => write!(f, "list \"{name}\""),
+            PartKind::Field => write!(f, "field \"{name}\""),
+            PartKind::Event => write!(f, "event \"{name}\""),
+            PartKind::Markdown => write!(f, "Markdown {name}"),
+        }
+    }
+}
+
+/// What the responses of one version carry in one conversation.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct ResponseTraits {
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) parts: BTreeSet<ResponsePart>,
+    /// The tools that have not run, because they wait for approval.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) awaited: BTreeSet<String>,
+    /// Whether the model has reached its limit of tokens.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_cut_off: bool,
+    /// Whether the version gives the same text in several other cases.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_stock_text: bool,
+    pub(crate) characters: u32,
+    pub(crate) milliseconds: u32,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) tokens: Option<u32>,
+    /// The length of each list, by its name.
+    #[serde(skip)]
+    pub(crate) items: BTreeMap<String, u32>,
+}
+
+impl ResponseTraits {
+    pub(crate) fn has_run(&self, tool: &str) -> bool {
+        self.parts.contains(&ResponsePart::new(PartKind::Tool, tool)) && !self.awaited.contains(tool)
+    }
+
+    /// Adds what a further turn carries.
+    pub(crate) fn extend(&mut self, other: &Self) {
+        self.parts.extend(other.parts.iter().cloned());
+        self.awaited.extend(other.awaited.iter().cloned());
+        self.is_cut_off |= other.is_cut_off;
+        for (name, count) in &other.items {
+            let sum = self.items.entry(name.clone()).or_default();
+            *sum = sum.saturating_add(*count);
+        }
+    }
+}
+
+/// In place, what the last good release has responded, by the ID of the case.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct RememberedResponses(BTreeMap<String, ResponseTraits>);
+
+impl RememberedResponses {
+    pub(crate) fn of_case(&self, id: &str) -> Option<&ResponseTraits> {
+        self.0.get(id)
+    }
+
+    /// Adds a case if there is room for it, and it is new.
+    pub(crate) fn add(&mut self, id: &str, traits: &ResponseTraits) {
+        let parts = BTreeSet::from_iter(traits.parts.iter().filter(|part| part.is_guarded()).cloned());
+        let used: usize = self.0.values().map(|known| known.parts.len()).sum();
+        if self.0.len() < MAX_REMEMBERED_CASES && used + parts.len() <= MAX_REMEMBERED_PARTS {
+            self.0.entry(id.to_owned()).or_insert(ResponseTraits { parts, items: BTreeMap::new(), ..traits.clone() });
+        }
+    }
+
+    /// Prefers the cases of `newer`. A check outside a rollout does not run all cases.
+    pub(crate) fn update(&mut self, newer: &Self) {
+        let older = std::mem::replace(self, newer.clone());
+        for (id, traits) in &older.0 {
+            self.add(id, traits);
+        }
+    }
+}
+
+/// Something that stable has, and the candidate lacks. An earlier variant explains a later one.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(tag = "kind", content = "of", rename_all = "camelCase")]
+pub(crate) enum Loss {
+    /// The candidate runs this tool without approval.
+    Approval(String),
+    /// The candidate gives one text to most messages.
+    OneText,
+    CutOff,
+    Part(ResponsePart),
+}
+
+impl fmt::Display for Loss {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Approval(tool) => write!(f, "runs the tool \"{tool}\" without approval"),
+            Self::OneText => f.write_str("gives one text to most messages"),
+            Self::CutOff => f.write_str("cuts off its answers"),
+            Self::Part(part) => write!(f, "has lost the {part}"),
+        }
+    }
+}
+
+/// The loss that fails a metric.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ConfirmedLoss {
+    #[serde(flatten)]
+    pub(crate) loss: Loss,
+    /// The tries of all cases. One without the loss counts as passed.
+    #[serde(flatten)]
+    pub(crate) tries: CaseTries,
+    /// The name of a case that shows it.
+    pub(crate) example: String,
+    /// The other losses that the tries suggest. A waiver covers them too.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) others: Vec<Loss>,
+}
+
+impl fmt::Display for ConfirmedLoss {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let CaseTries { candidate, stable } = self.tries;
+        write!(f, "the candidate {}", self.loss)?;
+        match (&self.loss, stable.tries) {
+            (Loss::Approval(_), _) => f.write_str(", which stable asks for")?,
+            (Loss::Part(_), 0) => write!(f, " (in none of {} answers)", candidate.tries)?,
+            (Loss::Part(_), _) => write!(f, " (in none of {} answers, stable in {})", candidate.tries, stable.passed)?,
+            (Loss::OneText | Loss::CutOff, 0) => {
+                write!(f, " (in {} of {} tries)", candidate.missed(), candidate.tries)?
+            }
+            (Loss::OneText | Loss::CutOff, _) => {
+                write!(f, " (in {} of {} tries, stable in {})", candidate.missed(), candidate.tries, stable.missed())?;
+            }
+        }
+        write!(f, ", as in case \"{}\"", self.example)
+    }
+}

@@ -1,0 +1,216 @@
+//! `compareResponses`: which losses the first tries suggest, and whether the repeats confirm one.
+//! Pure.
+//!
+//! A loss is decided as one case is, but by the tries of all cases together. So the cases that
+//! must not be repeated count too.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::case_record::CaseRecord;
+use super::ledger::TryLedger;
+use super::response_pair::{ResponsePair, SuspectedLoss, VersionResponse};
+use crate::api::analysis::confirm::{CaseFinding, CaseTries, MAX_TRIES};
+use crate::api::analysis::responses::{ConfirmedLoss, Loss, RememberedResponses, ResponsePart};
+use crate::rollout::state::response_changes::{ComparedResponses, ResponseChanges};
+
+/// So many cases must show a lost part, or share a text.
+pub(super) const MIN_CASES: usize = 3;
+
+/// The losses share the risk of a false alarm, as so many cases do.
+const SHARES_OF_RISK: usize = 20;
+
+/// A remembered response may have been a lucky one, and cannot be repeated. So a loss must show in
+/// all tries that one case can have, of which one may be a duplicate.
+const LEAD_IN_PLACE: u32 = MAX_TRIES - 1;
+
+/// How many further losses a waiver covers.
+const MAX_OTHERS: usize = 16;
+
+pub(super) const SEES_LITTLE: &str = "both versions give one text to most messages, so `compareResponses` sees little; check the model, or add real questions";
+
+/// What `compareResponses` needs besides the tries.
+#[derive(Clone, Default)]
+pub(crate) struct ResponseRules {
+    pub(crate) waived: BTreeSet<Loss>,
+    /// In place, they take the place of stable.
+    pub(crate) remembered: Option<RememberedResponses>,
+}
+
+/// What the tries so far show.
+pub(super) enum LossStanding {
+    None,
+    /// The repeats of these cases decide it.
+    Open(SuspectedLoss, Vec<usize>),
+    Confirmed(SuspectedLoss),
+}
+
+impl TryLedger {
+    /// The first loss that is confirmed or still open. A later one may only follow from it.
+    pub(super) fn loss_standing(&self) -> LossStanding {
+        for suspected in self.suspected_losses() {
+            if self.confirms(&suspected) {
+                return LossStanding::Confirmed(suspected);
+            }
+            let mut open = Vec::from_iter(self.numbers_where(|record| self.can_confirm(&suspected, record)));
+            open.sort_by_key(|number| self.records[number].tries.len());
+            if !open.is_empty() && self.can_repeat_responses() {
+                return LossStanding::Open(suspected, open);
+            }
+        }
+        LossStanding::None
+    }
+
+    /// The loss with its counts, and the number of the case that is its example.
+    pub(super) fn confirmed_loss(&self, confirmed: &SuspectedLoss) -> Option<(ConfirmedLoss, usize)> {
+        let shows = |record: &&CaseRecord| record.example.as_ref().is_some_and(|it| confirmed.shows_in(&it.pair));
+        let examples = self.records.iter().filter(|(_, record)| shows(record));
+        // A quote has one turn.
+        let turns = |record: &CaseRecord| record.example.as_ref().map(|example| example.transcript.messages.len());
+        let (number, record) = examples.min_by_key(|(_, record)| turns(record))?;
+        let others = self.suspected_losses().into_iter().map(|suspected| suspected.loss);
+        let loss = ConfirmedLoss {
+            loss: confirmed.loss.clone(),
+            tries: self.shown_counts(confirmed, self.records.values()),
+            example: record.name.clone(),
+            others: others.filter(|other| *other != confirmed.loss).take(MAX_OTHERS).collect(),
+        };
+        Some((loss, *number))
+    }
+
+    /// The tries of some `records`. A remembered response is no try.
+    pub(super) fn shown_counts<'a>(
+        &self,
+        suspected: &SuspectedLoss,
+        records: impl IntoIterator<Item = &'a CaseRecord>,
+    ) -> CaseTries {
+        let counts = counts(suspected, records);
+        if self.is_compared() { counts } else { CaseTries { candidate: counts.candidate, ..CaseTries::default() } }
+    }
+
+    fn suspected_losses(&self) -> Vec<SuspectedLoss> {
+        let Some(rules) = &self.response_rules else { return Vec::new() };
+        let first = self.first_responses();
+        let all = Vec::from_iter(self.records.values().flat_map(|record| &record.responses));
+        let tools = BTreeSet::from_iter(all.iter().flat_map(|pair| pair.unapproved_tools()));
+        let mut suspected = Vec::from_iter(tools.into_iter().map(|it| SuspectedLoss::new(Loss::Approval(it.clone()))));
+        suspected.extend(one_text(&first));
+        suspected.extend(cut_off(&first));
+        suspected.extend(lost_parts(&first, &all));
+        suspected.retain(|it| !rules.waived.contains(&it.loss));
+        suspected
+    }
+
+    fn confirms(&self, suspected: &SuspectedLoss) -> bool {
+        let counts = counts(suspected, self.records.values());
+        match suspected.loss {
+            Loss::Approval(_) => true,
+            Loss::OneText => counts.is_candidate_behind(SHARES_OF_RISK),
+            Loss::CutOff | Loss::Part(_) if self.is_compared() => counts.is_candidate_behind(SHARES_OF_RISK),
+            Loss::CutOff | Loss::Part(_) => counts.stable.passed >= counts.candidate.passed + LEAD_IN_PLACE,
+        }
+    }
+
+    /// Whether a further try of a case could add to the evidence.
+    fn can_confirm(&self, suspected: &SuspectedLoss, record: &CaseRecord) -> bool {
+        let finding = counts(suspected, [record]).finding(1);
+        record.has_tries_left()
+            && record.responses.iter().any(|pair| suspected.shows_in(pair))
+            && matches!(finding, CaseFinding::Undecided | CaseFinding::Broken)
+    }
+
+    fn can_repeat_responses(&self) -> bool {
+        self.is_compared() || self.is_remembered()
+    }
+
+    fn is_remembered(&self) -> bool {
+        self.response_rules.as_ref().is_some_and(|rules| rules.remembered.is_some())
+    }
+
+    /// Of the cases that both versions have answered.
+    fn first_responses(&self) -> Vec<&ResponsePair> {
+        self.records.values().filter_map(|record| record.responses.iter().find(|pair| pair.stable.is_some())).collect()
+    }
+
+    /// The cases in which the candidate has given a text that it gives in several cases, unlike
+    /// stable. An app can hide the errors of its vendor behind such a text.
+    pub(super) fn with_stock_text(&self) -> BTreeSet<usize> {
+        let own_texts = |record: &CaseRecord| {
+            let own =
+                record.responses.iter().filter(|it| it.stable.as_ref().is_none_or(|s| s.text != it.candidate.text));
+            BTreeSet::from_iter(own.filter_map(|pair| pair.candidate.text.clone()))
+        };
+        let texts = Vec::from_iter(self.records.values().flat_map(own_texts));
+        let stock = frequent(texts.iter(), MIN_CASES);
+        self.numbers_where(|record| !own_texts(record).is_disjoint(&stock))
+    }
+
+    pub(super) fn has_one_text_on_both(&self) -> bool {
+        let first = self.first_responses();
+        let most = MIN_CASES.max(first.len() / 2 + 1);
+        !frequent(first.iter().flat_map(|pair| &pair.candidate.text), most).is_empty() && one_text(&first).is_none()
+    }
+
+    pub(super) fn response_changes(&self) -> Option<ResponseChanges> {
+        let cases = Vec::from_iter(self.first_responses().into_iter().filter_map(|pair| {
+            Some(ComparedResponses { candidate: &pair.candidate.traits, stable: &pair.stable.as_ref()?.traits })
+        }));
+        ResponseChanges::of(&cases, |part| part.is_guarded() || !self.is_remembered())
+    }
+
+    /// What a later release in place is compared with. `ids` has the ID of each case.
+    pub(crate) fn responses_to_remember(&self, ids: &[String]) -> RememberedResponses {
+        let first = BTreeMap::from_iter(
+            self.records.iter().filter_map(|(number, record)| Some((*number, &record.responses.first()?.candidate))),
+        );
+        let stock = frequent(first.values().flat_map(|response| &response.text), MIN_CASES);
+        let mut remembered = RememberedResponses::default();
+        for (number, VersionResponse { traits, text }) in first {
+            let mut traits = traits.clone();
+            traits.has_stock_text = text.as_ref().is_some_and(|text| stock.contains(text));
+            remembered.add(&ids[number], &traits);
+        }
+        remembered
+    }
+}
+
+fn counts<'a>(suspected: &SuspectedLoss, records: impl IntoIterator<Item = &'a CaseRecord>) -> CaseTries {
+    let mut counts = CaseTries::default();
+    let fresh = records.into_iter().flat_map(|record| &record.responses).filter(|pair| !pair.may_be_cached);
+    for tried in fresh.filter_map(|pair| suspected.in_try(pair)) {
+        counts.candidate.add(tried.candidate_passes);
+        counts.stable.add(tried.stable_passes);
+    }
+    counts
+}
+
+/// The values that occur at least so many `times`.
+fn frequent<'a, T: Ord + Clone + 'a>(values: impl Iterator<Item = &'a T>, times: usize) -> BTreeSet<T> {
+    let mut counts: BTreeMap<&T, usize> = BTreeMap::new();
+    for value in values {
+        *counts.entry(value).or_default() += 1;
+    }
+    counts.into_iter().filter(|(_, count)| *count >= times).map(|(value, _)| value.clone()).collect()
+}
+
+fn one_text(first: &[&ResponsePair]) -> Option<SuspectedLoss> {
+    let most = MIN_CASES.max(first.len() / 2 + 1);
+    let own = frequent(first.iter().flat_map(|pair| &pair.candidate.text), most).pop_first()?;
+    let mut stock_texts = frequent(first.iter().flat_map(|pair| &pair.stable).flat_map(|it| &it.text), MIN_CASES);
+    stock_texts.insert(own);
+    let suspected = SuspectedLoss { loss: Loss::OneText, stock_texts };
+    (first.iter().filter(|pair| suspected.shows_in(pair)).count() >= MIN_CASES).then_some(suspected)
+}
+
+/// If both versions reach their limit, chance decides in which cases.
+fn cut_off(first: &[&ResponsePair]) -> Option<SuspectedLoss> {
+    let of_candidate = first.iter().filter(|pair| pair.candidate.traits.is_cut_off).count();
+    let of_stable = first.iter().flat_map(|pair| &pair.stable).filter(|stable| stable.traits.is_cut_off).count();
+    (of_candidate > 2 * of_stable).then(|| SuspectedLoss::new(Loss::CutOff))
+}
+
+fn lost_parts(first: &[&ResponsePair], all: &[&ResponsePair]) -> Vec<SuspectedLoss> {
+    let of_stable = first.iter().flat_map(|pair| &pair.stable).flat_map(|stable| &stable.traits.parts);
+    let is_lost = |part: &ResponsePart| all.iter().all(|pair| !pair.candidate.traits.parts.contains(part));
+    let lost = frequent(of_stable.filter(|part| part.is_guarded()), MIN_CASES).into_iter().filter(is_lost);
+    lost.map(|part| SuspectedLoss::new(Loss::Part(part))).collect()
+}
