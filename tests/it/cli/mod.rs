@@ -24,6 +24,7 @@ pub(crate) mod overlay;
 mod pack;
 mod preview;
 pub(crate) mod program;
+mod repeated_text;
 mod rules;
 mod run;
 mod servers;

@@ -12,6 +12,7 @@ mod a2a;
 mod call_search;
 mod http;
 pub(super) mod openai;
+mod repeated_text;
 mod rest;
 pub(super) mod selection;
 mod stream_text;

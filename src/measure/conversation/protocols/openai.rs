@@ -4,9 +4,10 @@ use async_trait::async_trait;
 use serde_json::{Value, json};
 
 use super::ChatSession;
+use super::stream_text::JoinedText;
 use crate::api::analysis::conversation::{Answer, TestTurn, TokenCounts};
 use crate::measure::conversation::contents::ContentsReader;
-use crate::measure::conversation::endpoint::within_limit;
+use crate::measure::conversation::endpoint::{MAX_ANSWER_BYTES, within_limit};
 use crate::measure::conversation::events::CUT_OFF;
 use crate::measure::conversation::line::Line;
 use crate::measure::conversation::reasoning::is_reasoning;
@@ -81,7 +82,10 @@ async fn completion_of(
     contents: &mut ContentsReader,
 ) -> Result<Value, String> {
     let mut completion = json!({"choices": [{}]});
-    while let Some(event) = events.next().await? {
+    let mut content = JoinedText::default();
+    while content.text.len() <= MAX_ANSWER_BYTES
+        && let Some(event) = events.next().await?
+    {
         contents.add_event(&event);
         let Some(chunk) = event.json()? else { continue };
         if chunk["usage"].is_object() {
@@ -89,14 +93,19 @@ async fn completion_of(
         }
         let Some(delta) = chunk["choices"][0].get("delta") else { continue };
         let message = &mut completion["choices"][0]["message"];
-        for field in THINKING.into_iter().filter(|_| turn.shows_thinking).chain(["content", "refusal"]) {
-            let piece = delta[field].as_str().map_or_else(|| joined(&delta[field]), str::to_owned);
+        let piece_in = |field: &str| delta[field].as_str().map_or_else(|| joined(&delta[field]), str::to_owned);
+        content.add_piece(&piece_in("content"));
+        for field in THINKING.into_iter().filter(|_| turn.shows_thinking).chain(["refusal"]) {
+            let piece = piece_in(field);
             let before = if let Value::String(text) = message[field].take() { text } else { String::new() };
             message[field] = Some(within_limit(before + &piece)?).filter(|text| !text.is_empty()).into();
         }
         if !delta["tool_calls"][0].is_null() {
             message["tool_calls"] = delta["tool_calls"].clone();
         }
+    }
+    if !content.text.is_empty() {
+        completion["choices"][0]["message"]["content"] = within_limit(content.text)?.into();
     }
     Ok(completion)
 }

@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use super::repeated_text::RepeatedText;
 use crate::api::analysis::conversation::TextReading;
 use crate::measure::conversation::endpoint::MAX_ANSWER_BYTES;
 use crate::measure::conversation::events::StreamEvent;
@@ -24,6 +25,8 @@ pub(super) struct JoinedText {
     has_message_ended: bool,
     /// Where the text of ADK's partial events starts. A later event repeats it.
     partial_from: Option<usize>,
+    /// `None` once a piece of the current message has not repeated the previous one.
+    repeated: Option<RepeatedText>,
 }
 
 impl JoinedText {
@@ -45,7 +48,53 @@ impl JoinedText {
             self.text += text;
             return;
         }
-        if text.is_empty() || self.text.len() > MAX_ANSWER_BYTES {
+        if !text.is_empty() && !self.replace_repeated(event, &kind, text) {
+            self.append(kind, text);
+        }
+    }
+
+    /// Adds a piece of a stream whose events have no types.
+    pub(super) fn add_piece(&mut self, text: &str) {
+        self.add(&StreamEvent::new("", String::new()), "", text);
+    }
+
+    /// Returns whether `text` is the whole message so far, and has replaced it.
+    fn replace_repeated(&mut self, event: &StreamEvent, kind: &str, text: &str) -> bool {
+        let is_same_kind = kind == self.last_kind;
+        let starts_message = self.has_message_ended || !is_same_kind;
+        let Some(mut repeated) = self.repeated.take() else {
+            self.repeated = starts_message.then(|| RepeatedText::new(self.text.len(), text));
+            return false;
+        };
+        let may_repeat = if self.has_message_ended {
+            // An agent can say the same before and after a tool call.
+            is_same_kind && repeated.is_likely()
+        } else {
+            is_same_kind || event.is_final() && repeated.is_possible()
+        };
+        if may_repeat && repeated.is_repeated_by(text) {
+            repeated.add(text);
+            let is_whole = repeated.is_likely();
+            if is_whole {
+                self.truncate(repeated.start);
+                self.text += text;
+            }
+            self.repeated = Some(repeated);
+            return is_whole;
+        }
+        if starts_message || repeated.is_certain() {
+            self.repeated = Some(RepeatedText::new(self.text.len(), text));
+        } else if repeated.is_likely() {
+            // The earlier pieces were new ones, and have only started alike.
+            self.truncate(repeated.start);
+            self.text += &repeated.joined;
+        }
+        false
+    }
+
+    fn append(&mut self, kind: String, text: &str) {
+        if self.text.len() > MAX_ANSWER_BYTES {
+            self.repeated = None;
             return;
         }
         if std::mem::take(&mut self.has_message_ended) {
@@ -73,6 +122,8 @@ impl JoinedText {
     fn truncate(&mut self, length: usize) {
         self.text.truncate(length);
         self.message_start = self.message_start.min(length);
+        self.partial_from = self.partial_from.map(|start| start.min(length));
+        self.repeated = None;
     }
 }
 
