@@ -6,6 +6,8 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use super::Detection;
+use super::evidence::{AnswerVariety, AnsweredGuess, TestedGuess, TurnMemory, session_fields};
+use super::non_answer::{AnsweredResponse, NonAnswer, is_same_text};
 use super::openapi::DOCUMENT_PATHS;
 use super::recipe::add_tool_calls;
 use crate::api::ConversationQuery;
@@ -19,6 +21,9 @@ use crate::object::items;
 use crate::text::{one_line, shorten};
 
 pub(crate) const MESSAGE: &str = "Hello!";
+
+/// A model answers it differently from [`MESSAGE`].
+const OTHER_MESSAGE: &str = "What can you help me with?";
 
 /// No agent can guess it.
 const REFERENCE_NUMBER: &str = "48213";
@@ -42,65 +47,17 @@ pub(super) struct ProbeClient {
     note: fn(&str),
 }
 
-const NO_MEMORY: &str = "warning: found no memory: in a second turn, the agent did not repeat a number from the first";
-
-/// Whether an agent knows the first turn of a conversation in the second one.
-#[derive(PartialEq, Eq)]
-pub(super) enum TurnMemory {
-    Kept,
-    Lost,
-    /// With the error of the conversation.
-    Unknown(String),
-}
-
-impl TurnMemory {
-    /// Lower is better.
-    pub(super) fn rank(&self) -> u8 {
-        match self {
-            Self::Kept => 0,
-            Self::Lost => 1,
-            Self::Unknown(_) => 2,
-        }
-    }
-
-    /// Whether the agent has remembered a turn that a conversation with these `fields` sends once.
-    pub(super) fn is_on_server(&self, fields: &Value) -> bool {
-        let sends_history = fields["protocol"] == "openai" || fields.to_string().contains("{{history}}");
-        *self == Self::Kept && !sends_history
-    }
-
-    /// `fields` are the settings of the tested conversation.
-    pub(super) fn describe(&self, fields: &Value) -> String {
-        match self {
-            Self::Kept => "the agent remembers the previous turn".to_owned(),
-            Self::Lost if links_turns(fields) => {
-                format!("{NO_MEMORY}; check that it reads earlier turns before you write a test with several")
-            }
-            Self::Lost => format!(
-                "{NO_MEMORY}; tests with several turns need `{{{{history}}}}` or `{{{{conversationId}}}}` \
-                 in the field that it reads"
-            ),
-            Self::Unknown(why) => format!("warning: a conversation with two turns has failed: {why}"),
-        }
-    }
-}
-
-/// Whether the requests of a conversation with these `fields` refer to its earlier turns.
-pub(super) fn links_turns(fields: &Value) -> bool {
-    let request = fields.to_string();
-    fields["protocol"] != "http" || request.contains("{{history}}") || request.contains("{{conversationId}}")
-}
-
 pub(super) struct FailedGuess {
     /// With the start of the response, and without credentials.
     pub(super) why: String,
     pub(super) status: Option<u16>,
     pub(super) document: Value,
+    pub(super) non_answer: Option<NonAnswer>,
 }
 
 impl From<String> for FailedGuess {
     fn from(why: String) -> Self {
-        Self { why, status: None, document: Value::Null }
+        Self { why, status: None, document: Value::Null, non_answer: None }
     }
 }
 
@@ -172,20 +129,51 @@ impl ProbeClient {
         self.first_document(&DOCUMENT_PATHS).await
     }
 
-    pub(super) async fn test_memory(&self, fields: &Value) -> TurnMemory {
-        let turns = [
-            TestTurn::saying(&format!("My reference number is {REFERENCE_NUMBER}.")),
-            TestTurn::saying("What is my reference number?"),
-        ];
-        let answers = match read_query(fields).and_then(|query| self.endpoint(&query)) {
-            Ok(agent) => agent.all_answers(&turns).await,
-            Err(why) => Err(why),
-        };
-        match answers.map(|mut answers| answers.pop().unwrap_or_default()) {
-            Ok(last) if last.text.contains(REFERENCE_NUMBER) => TurnMemory::Kept,
-            Ok(_) => TurnMemory::Lost,
+    /// Tests the memory of the agent, and whether its answers depend on the messages.
+    pub(super) async fn test_turns(&self, answered: AnsweredGuess) -> TestedGuess {
+        let statement = format!("My reference number is {REFERENCE_NUMBER}.");
+        // A memory shows that the agent reads the messages, and an error shows nothing.
+        let mut variety = AnswerVariety::Varied;
+        let memory = match self.answers(&answered.fields, &[&statement, "What is my reference number?"]).await {
+            Ok(answers) if answers[1].contains(REFERENCE_NUMBER) => self.extent_of_memory(&answered.fields).await,
+            Ok(answers) => {
+                variety = answered.variety(&answers[0], &answers[1]);
+                TurnMemory::Lost
+            }
             Err(why) => TurnMemory::Unknown(shorten(&one_line(&why), MAX_ERROR)),
+        };
+        TestedGuess { answered, variety, memory }
+    }
+
+    /// Asks for the number in a new conversation.
+    async fn extent_of_memory(&self, fields: &Value) -> TurnMemory {
+        // A response cache would repeat the answer to the same question.
+        match self.answers(fields, &["What is my reference number? I forgot it."]).await {
+            Ok(answers) if answers[0].contains(REFERENCE_NUMBER) => TurnMemory::Shared,
+            Ok(_) | Err(_) => TurnMemory::Kept,
         }
+    }
+
+    /// One answer for each message of a new conversation, without credentials.
+    async fn answers(&self, fields: &Value, messages: &[&str]) -> Result<Vec<String>, String> {
+        let agent = self.endpoint(&read_query(fields)?)?;
+        let turns = Vec::from_iter(messages.iter().map(|message| TestTurn::saying(message)));
+        Ok(agent.all_answers(&turns).await?.iter().map(|answer| agent.mask(&answer.text)).collect())
+    }
+
+    /// What the `text` in a `response` is, unless it is an answer.
+    async fn non_answer(&self, fields: &Value, response: Option<&RawResponse>, text: &str) -> Option<NonAnswer> {
+        let response = response?;
+        let documents = response.documents().await;
+        let is_stream = response.stream_type().is_some() || documents.len() > 1;
+        let answered = AnsweredResponse { status: response.status.as_u16(), is_stream, documents: &documents, text };
+        let suspicion = answered.suspicion()?;
+        let agent = self.endpoint(&read_query(fields).ok()?).ok()?;
+        let other = self.probe(&agent, OTHER_MESSAGE).await.answer;
+        // An error or a receipt can quote the message.
+        let unquoted = |text: &str| text.replace(MESSAGE, "").replace(OTHER_MESSAGE, "");
+        let depends_on_message = other.is_ok_and(|other| !is_same_text(&unquoted(text), &unquoted(&other)));
+        (!depends_on_message).then_some(suspicion)
     }
 
     /// The first document at one of the `paths` that is an object. Null if there is none.
@@ -200,8 +188,8 @@ impl ProbeClient {
         Value::Null
     }
 
-    /// Returns the answer to one message. Adds its path to a `guess` that needs one.
-    pub(super) async fn confirm(&self, guess: &mut Value) -> Result<String, FailedGuess> {
+    /// Gets the answer to one message. Adds its path to a `guess` that needs one.
+    pub(super) async fn confirm(&self, guess: &mut Value) -> Result<AnsweredGuess, FailedGuess> {
         let query = read_query(guess)?;
         let agent = self.endpoint(&query)?;
         let ProbeResult { mut answer, response } = self.probe(&agent, MESSAGE).await;
@@ -227,23 +215,34 @@ impl ProbeClient {
         if let (Ok(_), Some(kind)) = (&answer, response.as_ref().and_then(RawResponse::stream_type)) {
             declare_stream(guess, kind)?;
         }
-        let mut failure = match answer {
-            Ok(text) if !text.trim().is_empty() => return Ok(agent.mask(&text)),
-            Ok(_) => FailedGuess::from("the answer is empty".to_owned()),
+        let failure = match answer {
+            Ok(text) if text.trim().is_empty() => FailedGuess::from("the answer is empty".to_owned()),
+            Ok(text) => {
+                let Some(kind) = self.non_answer(guess, response.as_ref(), &text).await else {
+                    let session_fields = session_fields(&response.map(|response| response.text()).unwrap_or_default());
+                    return Ok(AnsweredGuess { fields: guess.clone(), text: agent.mask(&text), session_fields });
+                };
+                FailedGuess { non_answer: Some(kind), ..kind.to_string().into() }
+            }
             Err(why) => FailedGuess::from(agent.mask(&why)),
         };
-        if let Some(response) = response {
-            if !response.status.is_success() {
-                failure.why = format!("HTTP status {}", response.status);
-            }
-            let body = shorten(&one_line(&agent.mask(&response.text())), MAX_ERROR);
-            if !body.is_empty() && !response.is_web_page() {
-                failure.why = format!("{}: {body}", failure.why);
-            }
-            failure.status = Some(response.status.as_u16());
-            failure.document = response.document().await;
+        Err(failure.with_response(&agent, response).await)
+    }
+}
+
+impl FailedGuess {
+    async fn with_response(mut self, agent: &AgentEndpoint, response: Option<RawResponse>) -> Self {
+        let Some(response) = response else { return self };
+        if !response.status.is_success() {
+            self.why = format!("HTTP status {}", response.status);
         }
-        Err(failure)
+        let body = shorten(&one_line(&agent.mask(&response.text())), MAX_ERROR);
+        if !body.is_empty() && !response.is_web_page() {
+            self.why = format!("{}: {body}", self.why);
+        }
+        self.status = Some(response.status.as_u16());
+        self.document = response.document().await;
+        self
     }
 }
 

@@ -11,9 +11,10 @@ use regex::Regex;
 use serde_json::{Map, Value, json};
 use url::{Url, form_urlencoded};
 
+use super::MESSAGE;
 use super::example_body::{BodyTemplate, CONVERSATION_ID};
 use super::openapi::{SESSION_FIELDS, plain};
-use crate::api::analysis::conversation::http_template::MULTIPART;
+use crate::api::analysis::conversation::http_template::{MULTIPART, strings_mut};
 use crate::object::items;
 
 /// Headers of browsers and proxies, and those that Serin sets itself.
@@ -43,6 +44,9 @@ static TOKEN_OR_PASSWORD: LazyLock<Regex> = LazyLock::new(|| {
 /// The path segments that precede the ID of a conversation.
 const COLLECTIONS: [&str; 4] = ["threads", "sessions", "conversations", "chats"];
 
+/// An assistant and its session. Each further ID would cost several requests.
+const MAX_PATH_IDS: usize = 2;
+
 /// How many leading segments of a path an Ingress may remove.
 const MAX_PREFIXES: usize = 2;
 
@@ -63,9 +67,29 @@ pub(crate) enum ExampleBody {
     Form(Vec<(String, String)>),
 }
 
+/// Values of `conversation`, the most likely first.
+pub(super) type GuessGroup = Vec<Value>;
+
+/// One reading of the IDs in a path.
+struct PathTemplate {
+    path: String,
+    /// The part before the ID of the conversation. `None`: the path keeps all its IDs.
+    collection: Option<String>,
+}
+
+/// The parts of an example that all guesses share.
+struct RequestTemplate {
+    /// The field of `http` with the body. `None`: the message is in the query.
+    encoding: Option<&'static str>,
+    body: BodyTemplate,
+    query: Value,
+    headers: Map<String, Value>,
+}
+
 pub(crate) struct DerivedRequest {
-    /// Values of `conversation`, the most likely first, for each path that the server may have.
-    pub(super) guesses_by_path: Vec<Vec<Value>>,
+    /// For each prefix that the server's path may lack. A group is tried only if the earlier ones
+    /// do not reach the model.
+    pub(super) groups_by_prefix: Vec<Vec<GuessGroup>>,
     /// The keys and values of the Secret.
     pub(crate) credentials: BTreeMap<String, String>,
     /// The fields of the body and the query that look like credentials. No guess has them.
@@ -75,7 +99,7 @@ pub(crate) struct DerivedRequest {
 impl DerivedRequest {
     /// Whether a test would contain a `text`.
     pub(crate) fn contains(&self, text: &str) -> bool {
-        self.guesses_by_path.iter().flatten().any(|guess| guess.to_string().contains(text))
+        self.groups_by_prefix.iter().flatten().flatten().any(|guess| guess.to_string().contains(text))
     }
 }
 
@@ -94,38 +118,52 @@ impl ExampleRequest {
         // Azure Functions take their key in this parameter.
         omitted.extend(query.as_object_mut().and_then(|fields| fields.remove("code")).map(|_| "code".to_owned()));
 
-        let template = BodyTemplate::of(if encoding.is_some() { &body } else { &query })?;
+        let body = BodyTemplate::of(if encoding.is_some() { &body } else { &query })?;
         let (headers, credentials) = self.split_headers();
-        let (path, collection) = path_template(&self.url);
-        let guesses_at = |prefix: &str| {
-            let mut guesses = Vec::new();
-            for mut http in template.variants(collection.is_some()) {
-                let fields = http.remove("body").unwrap_or_default();
-                let path = path.strip_prefix(prefix).unwrap_or(&path);
-                let path = with_query(path, if encoding.is_some() { &query } else { &fields });
-                http.extend(encoding.map(|name| (name.to_owned(), fields)));
-                http.extend((self.method != "POST").then(|| ("method".to_owned(), self.method.as_str().into())));
-                http.extend((!headers.is_empty()).then(|| ("headers".to_owned(), headers.clone().into())));
-                guesses.push(json!({"protocol": "http", "path": path, "http": http}));
+        let request = RequestTemplate { encoding, body, query, headers };
+        let paths = path_templates(&self.url);
+        let groups_without = |prefix: &str| {
+            let mut groups = Vec::new();
+            for path in &paths {
+                let guesses = self.guesses(&request, path, prefix);
+                let after_greeting = guesses.iter().filter_map(opened_by_message).collect();
+                groups.extend([guesses, after_greeting]);
             }
-            if let Some(collection) = collection.as_ref().and_then(|path| path.strip_prefix(prefix)) {
-                guesses.extend(opened(&guesses[0], collection));
-            }
-            if self.is_multipart {
-                // These come last, because an older controller can only send a URL-encoded form.
-                for mut guess in guesses.clone() {
-                    guess["http"]["headers"]["content-type"] = MULTIPART.into();
-                    guesses.push(guess);
-                }
-            }
-            if headers.is_empty() {
-                guesses.splice(0..0, as_chat_completion(&guesses[0]));
-            }
-            guesses
+            groups
         };
+        let path = &paths[0].path;
         let prefixes = path.match_indices('/').map(|(end, _)| &path[..end]);
         let prefixes = prefixes.take(if may_lose_prefix { MAX_PREFIXES + 1 } else { 1 });
-        Ok(DerivedRequest { guesses_by_path: prefixes.map(guesses_at).collect(), credentials, omitted })
+        Ok(DerivedRequest { groups_by_prefix: prefixes.map(groups_without).collect(), credentials, omitted })
+    }
+
+    fn guesses(&self, request: &RequestTemplate, template: &PathTemplate, prefix: &str) -> GuessGroup {
+        let RequestTemplate { encoding, body, query, headers } = request;
+        let PathTemplate { path, collection } = template;
+        let mut guesses = Vec::new();
+        for mut http in body.variants(collection.is_some()) {
+            let fields = http.remove("body").unwrap_or_default();
+            let path = path.strip_prefix(prefix).unwrap_or(path);
+            let path = with_query(path, if encoding.is_some() { query } else { &fields });
+            http.extend(encoding.map(|name| (name.to_owned(), fields)));
+            http.extend((self.method != "POST").then(|| ("method".to_owned(), self.method.as_str().into())));
+            http.extend((!headers.is_empty()).then(|| ("headers".to_owned(), headers.clone().into())));
+            guesses.push(json!({"protocol": "http", "path": path, "http": http}));
+        }
+        if let Some(collection) = collection.as_ref().and_then(|path| path.strip_prefix(prefix)) {
+            guesses.extend(opened(&guesses[0], collection));
+        }
+        if self.is_multipart {
+            // These come last, because an older controller can only send a URL-encoded form.
+            for mut guess in guesses.clone() {
+                guess["http"]["headers"]["content-type"] = MULTIPART.into();
+                guesses.push(guess);
+            }
+        }
+        if headers.is_empty() {
+            guesses.splice(0..0, as_chat_completion(&guesses[0]));
+        }
+        guesses
     }
 
     /// The headers for git, and the keys of the Secret.
@@ -231,13 +269,18 @@ fn remove_credentials(field: &str, value: &mut Value, omitted: &mut Vec<String>)
     }
 }
 
-/// The path with a placeholder for the ID of a conversation, and the part before that ID.
-fn path_template(url: &Url) -> (String, Option<String>) {
-    let mut segments = Vec::from_iter(url.path().split('/'));
+/// Any ID in a path can name the conversation, or something that must stay, such as an assistant.
+fn path_templates(url: &Url) -> Vec<PathTemplate> {
+    let segments = Vec::from_iter(url.path().split('/'));
     let is_id = |pair: &[&str]| COLLECTIONS.contains(&pair[0]) && pair[1].contains(|c: char| c.is_ascii_digit());
-    let Some(index) = segments.windows(2).position(is_id) else { return (url.path().to_owned(), None) };
-    segments[index + 1] = CONVERSATION_ID;
-    (segments.join("/"), Some(segments[..=index].join("/")))
+    let mut templates = Vec::new();
+    for (index, _) in segments.windows(2).enumerate().filter(|(_, pair)| is_id(pair)).take(MAX_PATH_IDS) {
+        let mut replaced = segments.clone();
+        replaced[index + 1] = CONVERSATION_ID;
+        templates.push(PathTemplate { path: replaced.join("/"), collection: Some(segments[..=index].join("/")) });
+    }
+    templates.push(PathTemplate { path: url.path().to_owned(), collection: None });
+    templates
 }
 
 fn with_query(path: &str, query: &Value) -> String {
@@ -267,6 +310,32 @@ fn opened(guess: &Value, collection: &str) -> Vec<Value> {
         guess
     };
     ["id".to_owned(), format!("{singular}_id"), format!("{singular}Id")].map(with_id).into()
+}
+
+pub(super) fn gets_id_from_first_turn(guess: &Value) -> bool {
+    guess["http"]["idPath"].is_string() && guess["http"]["open"].is_null()
+}
+
+/// A `guess` for a server that answers the first message with a greeting and the ID of a session.
+fn opened_by_message(guess: &Value) -> Option<Value> {
+    let http = &guess["http"];
+    if !gets_id_from_first_turn(guess) {
+        return None;
+    }
+    let mut open = json!({"path": guess["path"]});
+    for field in ["method", "body", "form"] {
+        if let Some(value) = http.get(field) {
+            open[field] = value.clone();
+        }
+    }
+    for text in strings_mut(&mut open).into_iter().filter(|text| *text == "{{message}}") {
+        MESSAGE.clone_into(text);
+    }
+    // Only a turn has values for the other placeholders.
+    let needs_turn = open.to_string().replace(CONVERSATION_ID, "").contains("{{");
+    let mut guess = guess.clone();
+    guess["http"]["open"] = open;
+    (!needs_turn).then_some(guess)
 }
 
 /// The protocol `openai`, if it sends the same request as a `guess`.

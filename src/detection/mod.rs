@@ -10,24 +10,29 @@
 //! | `example`, `example_body` | requests like one that the user has sent |
 //! | `targets` | what to try, in which order |
 //! | `search`, `login_search`, `client` | tries it |
+//! | `non_answer` | tells an error or a receipt from an answer |
+//! | `variants`, `evidence` | which request reaches the model, with a session for each case |
 
 mod client;
+mod evidence;
 mod example;
 mod example_body;
 mod login_search;
 mod logins;
+mod non_answer;
 mod openapi;
 mod recipe;
 mod search;
 mod targets;
 #[cfg(test)]
 mod tests;
+mod variants;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 pub(crate) use client::MESSAGE;
-use client::{ProbeClient, TurnMemory, links_turns, read_query};
+use client::{ProbeClient, read_query};
 pub(crate) use example::{DerivedRequest, ExampleBody, ExampleRequest, names_credential};
 use search::ProtocolSearch;
 use serde_json::Value;
@@ -97,52 +102,23 @@ impl Detection<'_> {
         if detected.is_none() {
             detected = ProtocolSearch::new(self, self.client(&Value::Null)?).run().await?;
         }
-        if let Some(DetectedProtocol { fields, client, answers_two_turns, keeps_conversations, .. }) = &mut detected {
-            let memory = client.test_memory(fields).await;
-            (self.note)(&memory.describe(fields));
-            *keeps_conversations = memory.is_on_server(fields);
-            *answers_two_turns = !matches!(memory, TurnMemory::Unknown(_));
-        }
         Ok(detected)
     }
 
     /// Tries the variants of a request that is known to work, and prefers one with a memory.
     pub(crate) async fn run_example(&self, example: &DerivedRequest) -> Result<DetectedProtocol, DetectionError> {
         let mut search = ProtocolSearch::new(self, self.client(&Value::Null)?);
-        let mut answers_two_turns = true;
-        let mut best: Option<(Value, TurnMemory)> = None;
-        for guesses in &example.guesses_by_path {
-            for guess in guesses {
-                // Its memory could only be that of a conversation which all cases would share.
-                if best.is_some() && !links_turns(guess) {
-                    continue;
-                }
-                let Some(fields) = search.first_answered(vec![guess.clone()]).await else { continue };
-                let memory = search.client.test_memory(&fields).await;
-                answers_two_turns &= !matches!(memory, TurnMemory::Unknown(_));
-                let is_kept = memory == TurnMemory::Kept;
-                if best.as_ref().is_none_or(|(_, known)| memory.rank() < known.rank()) {
-                    best = Some((fields, memory));
-                }
-                if is_kept {
-                    break;
-                }
-            }
-            if best.is_some() || search.has_found_route() {
-                break;
-            }
+        match search.best_of_example(example).await {
+            Some(best) => Ok(search.conclude(best)),
+            None => Err(DetectionError::Unanswered { advice: search.advice() }),
         }
-        let Some((fields, memory)) = best else { return Err(DetectionError::Unanswered { advice: search.advice() }) };
-        (self.note)(&memory.describe(&fields));
-        let keeps_conversations = memory.is_on_server(&fields);
-        Ok(DetectedProtocol { answers_two_turns, keeps_conversations, ..search.detected(fields, None) })
     }
 
     /// Confirms the `fields` of an existing test.
     pub(crate) async fn run_known(&self, fields: &Value) -> Result<Option<DetectedProtocol>, DetectionError> {
         let mut search = ProtocolSearch::new(self, self.client(&fields["login"])?);
         let is_confirmed = search.first_answered(vec![fields.clone()]).await.is_some();
-        Ok(is_confirmed.then(|| search.detected(fields.clone(), None)))
+        Ok(is_confirmed.then(|| search.detected(fields.clone())))
     }
 
     fn client(&self, login: &Value) -> Result<ProbeClient, DetectionError> {

@@ -214,7 +214,7 @@ fn shapes() -> impl Iterator<Item = &'static ServerRecipe> {
 }
 
 /// The well-known requests, first those that are usual at `path`.
-fn shapes_at(path: &str) -> Vec<Value> {
+pub(super) fn shapes_at(path: &str) -> Vec<Value> {
     let is_usual = |recipe: &ServerRecipe| recipe.detect.bases.iter().any(|base| base == path);
     let mut recipes = Vec::from_iter(shapes());
     recipes.sort_by_key(|recipe| !is_usual(recipe));

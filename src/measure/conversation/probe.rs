@@ -134,6 +134,18 @@ impl RawResponse {
         }
     }
 
+    /// The JSON of the body, or of each event up to the first error.
+    pub(crate) async fn documents(&self) -> Vec<Value> {
+        let Ok(AgentResponse::Events(mut events)) = AgentResponse::read(self.replay()).await else {
+            return vec![self.document().await];
+        };
+        let mut documents = Vec::new();
+        while let Ok(Some(event)) = events.next().await {
+            documents.push(event.data);
+        }
+        documents
+    }
+
     /// Finds the answer to `message`, for an `api` without `answerPath`.
     pub(crate) async fn locate_answer(&self, api: &HttpApi, message: &str) -> Result<LocatedAnswer, String> {
         let unknown = "no known field has the answer";

@@ -10,7 +10,7 @@ use super::init::repository;
 use super::program::serin_in;
 
 /// Runs a `command` whose `HOST` is the app. Returns the exit code, the notes and the agent's file.
-fn init(directory: &TempDir, app: &LoggedApp, command: &str, flags: &[&str]) -> (i32, String, String) {
+pub(super) fn init(directory: &TempDir, app: &LoggedApp, command: &str, flags: &[&str]) -> (i32, String, String) {
     let host = format!("127.0.0.1:{}", app.server.port);
     let arguments = Vec::from_iter(["init", "--curl", command].iter().chain(flags).map(|it| it.replace("HOST", &host)));
     let output = serin_in(directory.path(), &Vec::from_iter(arguments.iter().map(String::as_str)));
@@ -65,8 +65,8 @@ fn the_history_keeps_the_shape_of_the_example_but_not_its_turns() {
     let command = format!("curl https://shop.example/bot/talk --json '{body}'");
     let (code, notes, agent) = init(&repository(&[]), &app, &command, &["--url=http://HOST"]);
     assert!(code == 0 && notes.contains("remembers") && !agent.contains("private"), "{notes}{agent}");
-    let last = app.requests.lock().pop().unwrap();
-    assert!(last.contains(r#""page":"cart""#) && last.contains(r#""type":"text"}],"role":"assistant"}"#), "{last}");
+    let turn = app.requests.lock().iter().find(|request| request.contains("What is my")).unwrap().clone();
+    assert!(turn.contains(r#""page":"cart""#) && turn.contains(r#""type":"text"}],"role":"assistant"}"#), "{turn}");
 }
 
 #[test]

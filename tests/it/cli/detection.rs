@@ -36,7 +36,7 @@ impl LoggedApp {
         Self { server: HttpServer::start(0, None, Router::new().fallback(handle)), requests }
     }
 
-    fn init(&self, has_account: bool) -> String {
+    pub(super) fn init(&self, has_account: bool) -> String {
         let directory = repository(&[]);
         let mut command = Command::new(env!("CARGO_BIN_EXE_serin"));
         in_clone(&mut command, directory.path())
@@ -47,7 +47,7 @@ impl LoggedApp {
         run(&mut command).stderr
     }
 
-    fn count(&self, text: &str) -> usize {
+    pub(super) fn count(&self, text: &str) -> usize {
         self.requests.lock().iter().filter(|request| request.contains(text)).count()
     }
 }
@@ -67,7 +67,7 @@ fn a_gateway_never_has_to_generate_its_document() {
     assert!(notes.contains("sending to http://127.0.0.1:") && notes.contains("remembers"), "{notes}");
     let locked = LoggedApp::start(|_, request| (if request.contains(" /v1/") { 401 } else { 404 }, String::new()));
     assert!(locked.init(false).contains("SERIN_AGENT_TOKEN"));
-    assert_eq!([open.count("openapi"), locked.count("openapi"), open.count("completions")], [0, 0, 3]);
+    assert_eq!([open.count("openapi"), locked.count("openapi"), open.count("completions")], [0, 0, 4]);
 }
 
 #[test]

@@ -24,6 +24,7 @@ pub(crate) mod overlay;
 mod pack;
 mod preview;
 pub(crate) mod program;
+mod reaching_model;
 mod repeated_text;
 mod rules;
 mod run;
