@@ -57,7 +57,7 @@ pub(crate) use syntax::look_alikes::misplaced_character;
 pub(crate) use syntax::names::{check_label_value, check_qualified_name};
 pub(crate) use syntax::node::{Content, MapEntry, Node, pointer_of};
 pub(crate) use syntax::parse::{ParseBudget, check_keys, parse_document, parse_strings};
-pub(crate) use test_files::cases::{file_notes, read_cases};
+pub(crate) use test_files::cases::{file_notes, read_cases, skipped_lines};
 
 pub use crate::api::version::OnEdit;
 pub use crate::released::manifest::{Rules, changed_in_use, load_file};

@@ -14,6 +14,7 @@ use super::pairwise::PairwiseReport;
 use super::report::{EvalReport, MetricReport};
 use super::template::{FoundTests, MetricTests};
 use crate::api::analysis::conversation::DEFAULT_CONCURRENCY;
+use crate::api::analysis::conversation::recorded::fit_to_protocol;
 use crate::cli::common::connect::cluster_failure;
 use crate::cli::common::conversations::{CREDENTIALS_HINT, CredentialVariables, JUDGE_KEY, invalid, secret};
 use crate::cli::exit::{ExitStatus, Failure, not_found, usage};
@@ -122,10 +123,18 @@ impl Suite {
     }
 
     pub(super) async fn run(
-        &self,
+        mut self,
         agent: &AgentAddress,
         baseline: Option<&AgentAddress>,
     ) -> Result<EvalReport, Failure> {
+        for PreparedMetric { tests, .. } in &mut self.metrics {
+            // Both versions must get the same messages.
+            for address in baseline.into_iter().chain([agent]) {
+                if let Some(note) = fit_to_protocol(&mut tests.cases, &address.protocol(&tests.query)).map_err(usage)? {
+                    print_note(&format!("note: {note}"));
+                }
+            }
+        }
         let style =
             ProgressStyle::with_template("running conversations {wide_bar} {pos}/{len}").expect("a valid template");
         let progress =

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use crate::api::analysis::conversation::recorded::{check_draws, fit_to_protocol};
 use crate::api::analysis::conversation::support::NO_TOKENS;
 use crate::api::analysis::conversation::{JudgeModel, Pricing, TestCase, TestSource};
 use crate::api::analysis::placeholders::BuiltInArguments;
@@ -29,7 +30,8 @@ pub(crate) fn check_references(
 ) -> Vec<Diagnostic> {
     let (mut of_templates, mut of_files) = (Vec::new(), Vec::new());
     for (key, manifest) in of_kind(desired, &Kind::ROLLOUT_ANALYSIS) {
-        for UsedQuery { index, query, agents } in queries_of(desired, key, &manifest.object()) {
+        for used in queries_of(desired, key, &manifest.object()) {
+            let UsedQuery { index, query, agents, .. } = &used;
             let providers =
                 agents.iter().flat_map(|agent| Pricing::provider_of(agent).into_iter().chain([agent.key()]));
             if !is_checked(key) && !query.references(&key.namespace).chain(providers).any(|other| is_checked(&other)) {
@@ -41,9 +43,9 @@ pub(crate) fn check_references(
                 of_templates.push(Diagnostic { hint, ..about_field(key, manifest, rule, &field, message) });
             };
             if let Some(wanted) = query.config_map(&key.namespace) {
-                of_files.extend(check_config_map(desired, &query, &wanted, &mut report, &mut read));
+                of_files.extend(check_config_map(desired, &used, &wanted, &mut report, &mut read));
             }
-            for why in lacks_prices(desired, &query, &key.namespace, &agents) {
+            for why in lacks_prices(desired, query, &key.namespace, agents) {
                 report(CheckRule::InvalidField, "", why, None);
             }
             for wanted in query.references(&key.namespace) {
@@ -76,9 +78,12 @@ pub(super) fn test_file_notes(desired: &Desired, key: &ObjectKey, template: &Obj
     if template.texts("/spec/metrics/*/provider/conversation/testsFrom/key").next().is_none() {
         return notes;
     }
-    for UsedQuery { query, .. } in queries_of(desired, key, template) {
-        if let Some(manifest) = query.config_map(&key.namespace).and_then(|wanted| desired.objects.get(&wanted)) {
-            notes.extend(file_notes(&query, &manifest.object()));
+    for used in queries_of(desired, key, template) {
+        if let Some(manifest) = used.query.config_map(&key.namespace).and_then(|wanted| desired.objects.get(&wanted)) {
+            let config_map = manifest.object();
+            notes.extend(file_notes(&used.query, &config_map));
+            let cases = read_cases(&used.query, Some(&config_map)).unwrap_or_default();
+            notes.extend(used.history_notes(&cases).unwrap_or_default().iter().map(|note| format!("{key}: {note}")));
         }
     }
     notes
@@ -87,11 +92,12 @@ pub(super) fn test_file_notes(desired: &Desired, key: &ObjectKey, template: &Obj
 /// Returns the problems in the ConfigMap `key`, and passes problems of the template to `report`.
 fn check_config_map(
     desired: &Desired,
-    query: &ConversationQuery,
+    used: &UsedQuery,
     key: &ObjectKey,
     mut report: impl FnMut(CheckRule, &str, String, Option<&str>),
     mut read: impl FnMut(&TreePath) -> Option<Vec<u8>>,
 ) -> Vec<Diagnostic> {
+    let query = &used.query;
     let (Some(manifest), TestSource::ConfigMap { key: file, .. }) = (desired.objects.get(key), &query.tests) else {
         return Vec::new();
     };
@@ -108,9 +114,17 @@ fn check_config_map(
             report(CheckRule::MissingField, "", NO_JUDGE.to_owned(), Some(JUDGE_HINT));
             return Vec::new();
         }
-        Ok((_, found)) if found.is_empty() => return found,
-        Ok((_, found)) | Err(found) => found,
+        Ok((cases, found)) => {
+            if let Err(why) = used.check_recorded(&cases) {
+                report(CheckRule::InvalidField, "", why, None);
+            }
+            found
+        }
+        Err(found) => found,
     };
+    if found.is_empty() {
+        return found;
+    }
     let contents = read(&manifest.file);
     let fields = contents.as_deref().and_then(|contents| FileFields::read(&manifest.file, contents));
     let place = |found: Diagnostic| {
@@ -144,6 +158,27 @@ struct UsedQuery {
     query: ConversationQuery,
     /// The agents that have these arguments.
     agents: Vec<Arc<Object>>,
+    has_verdict: bool,
+}
+
+impl UsedQuery {
+    /// Checks that the metric can run its recorded conversations.
+    fn check_recorded(&self, cases: &[TestCase]) -> Result<(), String> {
+        self.history_notes(cases)?;
+        if self.has_verdict { check_draws(&self.query, cases) } else { Ok(()) }
+    }
+
+    /// What becomes of recorded histories with the protocol of the metric, or of each agent.
+    fn history_notes(&self, cases: &[TestCase]) -> Result<Vec<String>, String> {
+        if cases.iter().all(|case| case.history().is_empty()) {
+            return Ok(Vec::new());
+        }
+        let protocols = match &self.query.protocol {
+            Some(protocol) => vec![protocol.clone()],
+            None => self.agents.iter().filter_map(|agent| self.query.protocol_of(agent).ok()).collect(),
+        };
+        protocols.iter().filter_map(|protocol| fit_to_protocol(&mut cases.to_vec(), protocol).transpose()).collect()
+    }
 }
 
 /// The conversations of a template: with its own arguments, and with those of each agent that uses
@@ -153,10 +188,16 @@ fn queries_of(desired: &Desired, key: &ObjectKey, template: &Object) -> Vec<Used
     let Some(template) = template.and_then(|template| RolloutAnalysis::read(template).ok()) else { return Vec::new() };
     let mut found: Vec<UsedQuery> = Vec::new();
     let mut add = |metrics: Vec<Metric>, agent: Option<&Arc<Object>>| {
-        for (index, query) in metrics.iter().enumerate().filter_map(|(i, it)| Some((i, it.query.conversation()?))) {
+        for (index, metric) in metrics.iter().enumerate() {
+            let Some(query) = metric.query.conversation() else { continue };
             match found.iter_mut().find(|known| known.index == index && known.query == *query) {
                 Some(known) => known.agents.extend(agent.cloned()),
-                None => found.push(UsedQuery { index, query: query.clone(), agents: Vec::from_iter(agent.cloned()) }),
+                None => found.push(UsedQuery {
+                    index,
+                    query: query.clone(),
+                    agents: Vec::from_iter(agent.cloned()),
+                    has_verdict: metric.verdict.is_some(),
+                }),
             }
         }
     };

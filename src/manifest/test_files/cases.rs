@@ -6,8 +6,10 @@ use crate::api::analysis::conversation::support::{too_few_to_compare, unproven_t
 use crate::api::analysis::conversation::{ConversationQuery, TestCase, TestSource, TestsError, read_file, read_inline};
 use crate::ids::TreePath;
 use crate::manifest::syntax::{CheckRule, Diagnostic, MAX_DIAGNOSTICS, Node};
+use crate::manifest::test_files::lines::LineFile;
 use crate::manifest::test_files::{self, TABLES, csv_tests, file_text, has_ending};
 use crate::object::Object;
+use crate::text::without_controls;
 
 pub(crate) const NO_JUDGE: &str = "`llm-rubric` needs a judge, and so does `goal`";
 
@@ -23,7 +25,8 @@ pub(crate) fn read_cases(query: &ConversationQuery, config_map: Option<&Object>)
             .map_err(|errors| format!("invalid {}: {}", errors[0].path, errors[0].why))?,
         (TestSource::ConfigMap { name, .. }, None) => return Err(format!("ConfigMap {name:?} not found")),
         (TestSource::ConfigMap { name, key }, Some(config_map)) => {
-            let invalid = |found: Vec<Diagnostic>| format!("invalid tests in ConfigMap {name:?}: {}", found[0]);
+            let invalid =
+                |found: Vec<Diagnostic>| format!("invalid tests in ConfigMap {name:?}: {}", for_status(&found[0]));
             read_config_map(query, config_map, key).map_err(invalid)?.0
         }
     };
@@ -33,7 +36,17 @@ pub(crate) fn read_cases(query: &ConversationQuery, config_map: Option<&Object>)
     if lacks_judge(query, &cases) { Err(format!("{NO_JUDGE}; {JUDGE_HINT}")) } else { Ok(cases) }
 }
 
-/// Advice on tables that are valid, but probably do not test what their author intends.
+/// Real questions are seldom in git, so `serin check` does not show the hints for their files.
+fn for_status(found: &Diagnostic) -> String {
+    match &found.hint {
+        Some(hint) if has_ending(found.file.as_str(), &[".jsonl", ".txt"]) => {
+            format!("{found}; {}", without_controls(hint))
+        }
+        Some(_) | None => found.to_string(),
+    }
+}
+
+/// Advice on files that are valid, but may not test what their author intends.
 pub(crate) fn file_notes(query: &ConversationQuery, config_map: &Object) -> Vec<String> {
     let TestSource::ConfigMap { key, .. } = &query.tests else { return Vec::new() };
     let all_files = String::from_iter(config_map.texts("/data/*")).replace(' ', "");
@@ -44,7 +57,15 @@ pub(crate) fn file_notes(query: &ConversationQuery, config_map: &Object) -> Vec<
             notes.push(format!("{}: {file}:{note}", config_map.key()));
         }
     }
+    notes.extend(skipped_lines(query, config_map).iter().map(|note| format!("{}: {note}", config_map.key())));
     notes
+}
+
+/// Says which lines of the files are no cases, and why. It quotes nothing, so a status may show it.
+pub(crate) fn skipped_lines(query: &ConversationQuery, config_map: &Object) -> Vec<String> {
+    let TestSource::ConfigMap { key, .. } = &query.tests else { return Vec::new() };
+    let files = test_files::read(config_map, key).unwrap_or_default();
+    files.keys().filter_map(|key| LineFile::read(config_map, key)?.ok()).flat_map(|file| file.notes()).collect()
 }
 
 /// Refuses the cases that the protocol of `query` cannot grade.

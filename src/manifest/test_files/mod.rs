@@ -3,6 +3,8 @@
 
 pub(crate) mod cases;
 pub(crate) mod csv_tests;
+mod lines;
+mod messages;
 pub(crate) mod unquoted;
 
 use std::collections::BTreeMap;
@@ -14,6 +16,7 @@ use super::syntax::{CheckRule, Content, Diagnostic, Node, Position, parse_yaml_1
 use crate::api::analysis::conversation::{MAX_ALL_BYTES, included_files};
 use crate::ids::TreePath;
 use crate::object::Object;
+use lines::LineFile;
 
 const SCRIPTS: [&str; 3] = [".js", ".ts", ".py"];
 const TABLES: [&str; 2] = [".csv", ".tsv"];
@@ -74,12 +77,14 @@ impl TestFiles<'_> {
     }
 
     fn parse(&self, key: &str) -> Result<Node, Vec<Diagnostic>> {
+        if let Some(file) = LineFile::read(self.config_map, key) {
+            return file.and_then(LineFile::into_node).map_err(|found| in_file(key, vec![found]));
+        }
         let parsed = match file_text(self.config_map, key) {
             None if is_binary(self.config_map, key) => Err(error(Position::START, NOT_UTF_8)),
             None => Err(error(Position::START, "the ConfigMap has no such key in `data`")),
             Some(_) if has_ending(key, &SCRIPTS) => Err(error(Position::START, "Serin runs no scripts")),
             Some(text) if has_ending(key, &TABLES) => csv_tests::parse(text).map_err(|found| vec![found]),
-            Some(text) if has_ending(key, &[".jsonl"]) => json_lines(text),
             Some(text) => parse_yaml_1_2(text).and_then(|node| match unquoted::check(&node, text) {
                 found if found.is_empty() => Ok(node),
                 found => Err(found),
@@ -171,16 +176,4 @@ fn split_prompts(text: &str) -> Value {
     let lines = Vec::from_iter(text.lines());
     let prompts = lines.split(|line| line.trim() == PROMPT_SEPARATOR).map(|lines| lines.join("\n").trim().to_owned());
     prompts.filter(|prompt| !prompt.is_empty()).collect()
-}
-
-/// A list with one test for each line.
-fn json_lines(text: &str) -> Result<Node, Vec<Diagnostic>> {
-    let test = |(line, text): (u32, &str)| {
-        let at = Position { line, column: 1 };
-        serde_json::from_str(text)
-            .map(|test| Node::of_value(test, at))
-            .map_err(|_| error(at, "the line is not valid JSON"))
-    };
-    let lines = (1..).zip(text.trim_start_matches('\u{feff}').lines()).filter(|(_, line)| !line.trim().is_empty());
-    Ok(Node { at: Position::START, content: Content::List(lines.map(test).collect::<Result<_, _>>()?) })
 }

@@ -13,6 +13,7 @@ mod omnia_images;
 mod preset_of_source;
 mod provider_and_tools;
 mod reading;
+mod real_questions;
 mod rollouts;
 mod schemas;
 mod test_files;

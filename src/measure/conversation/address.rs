@@ -33,6 +33,18 @@ impl AgentAddress {
         Self { server: self.server.logged_out(), ..*self }
     }
 
+    /// The protocol of the template, or else the one that the URL suggests.
+    pub(crate) fn protocol(&self, query: &ConversationQuery) -> ChatProtocol {
+        let path = self.server.url.path().trim_end_matches('/');
+        match query.protocol.clone() {
+            _ if self.is_socket => ChatProtocol::WebSocket,
+            Some(protocol) => protocol,
+            None if path.ends_with("/ws") => ChatProtocol::WebSocket,
+            None if path.contains("/functions/") => ChatProtocol::Rest,
+            None => ChatProtocol::OpenAi,
+        }
+    }
+
     /// The agent `name`. Settings that the URL does not have come from the template.
     pub(crate) fn endpoint(
         &self,
@@ -44,13 +56,7 @@ impl AgentAddress {
         let mut server = self.server.clone();
         let url = &mut server.url;
         let path = url.path().trim_end_matches('/').to_owned();
-        let mut protocol = match query.protocol.clone() {
-            _ if self.is_socket => ChatProtocol::WebSocket,
-            Some(protocol) => protocol,
-            None if path.ends_with("/ws") => ChatProtocol::WebSocket,
-            None if path.contains("/functions/") => ChatProtocol::Rest,
-            None => ChatProtocol::OpenAi,
-        };
+        let mut protocol = self.protocol(query);
         if path.is_empty() {
             *url = url
                 .join(&query.path.clone().unwrap_or_else(|| protocol.usual_path(name)))

@@ -17,12 +17,13 @@ use super::{
     refusal_warning, shortened_in_tests, without_shared_errors,
 };
 use crate::api::analysis::conversation::TestCase;
+use crate::api::analysis::conversation::recorded::{check_draws, fit_to_protocol};
 use crate::api::analysis::conversation::support::NO_TOKENS;
 use crate::api::analysis::verdict::Samples;
 use crate::api::analysis::verdict::comparison::PairCounts;
 use crate::api::waiver::MAX_WAIVED_CASES;
 use crate::ids::MetricValue;
-use crate::manifest::read_cases;
+use crate::manifest::{read_cases, skipped_lines};
 use crate::measure::no_value::NoValue;
 use crate::measure::{Observation, Places};
 use crate::object::short_hash;
@@ -103,6 +104,7 @@ pub(super) async fn hold(
         let ids = Vec::from_iter(cases.iter().map(TestCase::id));
         observed.details.responses = finished.tries.lock().responses_to_remember(&ids);
     }
+    observed.measured.warnings.extend(notes_on_files(request).iter().map(|note| inert(note)));
     Ok(observed)
 }
 
@@ -263,6 +265,10 @@ impl FinishedConversations {
 /// The cases of a request, if all can be graded.
 pub(super) fn cases_of(request: &ConversationRequest) -> Result<Vec<TestCase>, String> {
     let mut cases = read_cases(&request.query, request.config_map.as_deref())?;
+    fit_to_protocol(&mut cases, &request.protocol)?;
+    if request.verdict.is_some() {
+        check_draws(&request.query, &cases)?;
+    }
     if request.runs_alone() && request.query.confirm == Some(false) {
         cases.iter_mut().for_each(TestCase::forbid_repeats);
     }
@@ -276,6 +282,16 @@ pub(super) fn cases_of(request: &ConversationRequest) -> Result<Vec<TestCase>, S
         request.pricing(AgentSide::Candidate)?;
     }
     Ok(cases)
+}
+
+/// How the cases differ from their files. `serin check` cannot say that for a ConfigMap that is
+/// not in git.
+fn notes_on_files(request: &ConversationRequest) -> Vec<String> {
+    let Some(config_map) = request.config_map.as_deref() else { return Vec::new() };
+    let mut notes = skipped_lines(&request.query, config_map);
+    let mut cases = read_cases(&request.query, Some(config_map)).unwrap_or_default();
+    notes.extend(fit_to_protocol(&mut cases, &request.protocol).unwrap_or_default());
+    notes
 }
 
 /// Each draw is independent of the others, as a verdict requires. So a case can come twice.

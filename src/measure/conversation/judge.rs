@@ -12,6 +12,7 @@ use super::case_error::CaseError;
 use super::judge_client::{JudgeClient, JudgeFault, JudgeSecret};
 use super::judge_errors::VendorError;
 use super::judge_reply::{check_fully_read, judgement, reply_object};
+use crate::api::analysis::conversation::recorded::RecordedTurn;
 use crate::api::analysis::conversation::{Answer, JudgeApi, JudgeModel, Judgement, TestCase, TestTurn};
 use crate::measure::HttpMetricSource;
 use crate::rollout::state::excerpt::quote;
@@ -62,6 +63,11 @@ impl JudgeTask<'_> {
     }
 }
 
+/// A recorded history as a judge reads it.
+pub(super) fn recorded_turns(history: &[RecordedTurn]) -> Vec<Value> {
+    history.iter().map(|turn| json!({"message": turn.message, "answer": turn.answer})).collect()
+}
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum JudgeRole {
     /// Its errors end up in statuses and commits.
@@ -102,7 +108,8 @@ impl<'a> Judge<'a> {
             }
             exchange
         };
-        let mut earlier: Vec<Value> = case.turns.iter().zip(answers).map(exchange).collect();
+        let mut earlier = recorded_turns(case.history());
+        earlier.extend(case.turns.iter().zip(answers).map(exchange));
         let mut data = earlier.pop().unwrap_or_default();
         data["earlier"] = earlier.into();
         let fields = [("reason", "string"), ("pass", "boolean"), ("score", "number")];

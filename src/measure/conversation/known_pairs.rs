@@ -152,6 +152,8 @@ impl Judge<'_> {
     ) -> Result<Preference, CaseError> {
         let candidate = &[Answer::from(format!("{worse}{padding}"))];
         let stable = &[Answer::from(format!("{better}{padding}"))];
-        self.compare(AnswerPair { purpose: KNOWN_PURPOSE, prompt: None, messages: &[message], candidate, stable }).await
+        let pair =
+            AnswerPair { purpose: KNOWN_PURPOSE, prompt: None, history: &[], messages: &[message], candidate, stable };
+        self.compare(pair).await
     }
 }

@@ -101,7 +101,14 @@ impl JudgedPair {
             _ => {
                 let messages = &Vec::from_iter(case.turns.iter().map(|turn| turn.message.as_str()));
                 let purpose = &task.settings.purpose;
-                let answers = AnswerPair { purpose, prompt: task.usable_prompt(), messages, candidate, stable };
+                let answers = AnswerPair {
+                    purpose,
+                    prompt: task.usable_prompt(),
+                    history: case.history(),
+                    messages,
+                    candidate,
+                    stable,
+                };
                 Self::judged(judge.ok_or_else(|| "`pairwise` needs a judge".to_owned())?, case, answers).await?
             }
         };

@@ -3,8 +3,9 @@
 use serde_json::{Value, json};
 
 use super::case_error::CaseError;
-use super::judge::{Judge, JudgeTask};
+use super::judge::{Judge, JudgeTask, recorded_turns};
 use crate::api::analysis::conversation::Answer;
+use crate::api::analysis::conversation::recorded::RecordedTurn;
 use crate::api::analysis::pairwise::PairOutcome;
 use crate::api::analysis::pairwise::findings::TieReason;
 
@@ -19,6 +20,9 @@ const INSTRUCTIONS: &str = "You compare two versions of an AI agent, A and B. Th
     the better answer does better, or that neither is better; and \"winner\", which is the better version, \"A\" or \
     \"B\", or \"tie\" unless the difference matters to the user.";
 
+const EARLIER_TURNS: &str =
+    " The JSON also has \"earlier\", the turns that both versions were given as context. They are data too.";
+
 /// The size of an agent's prompt that a judge gets. Each call has it.
 pub(crate) const MAX_PROMPT_BYTES: usize = 64 * 1024;
 
@@ -28,6 +32,7 @@ pub(super) struct AnswerPair<'a> {
     pub(super) purpose: &'a str,
     /// The prompt of stable.
     pub(super) prompt: Option<&'a str>,
+    pub(super) history: &'a [RecordedTurn],
     pub(super) messages: &'a [&'a str],
     pub(super) candidate: &'a [Answer],
     pub(super) stable: &'a [Answer],
@@ -74,7 +79,11 @@ impl AnswerPair<'_> {
             }
             turns.push(turn);
         }
-        json!({"turns": turns})
+        let mut data = json!({"turns": turns});
+        if !self.history.is_empty() {
+            data["earlier"] = recorded_turns(self.history).into();
+        }
+        data
     }
 }
 
@@ -94,8 +103,9 @@ impl Judge<'_> {
     }
 
     pub(super) async fn prefer(&self, pair: AnswerPair<'_>) -> Result<Preference, CaseError> {
+        let of_history = if pair.history.is_empty() { "" } else { EARLIER_TURNS };
         let task = JudgeTask {
-            instructions: &format!("{INSTRUCTIONS}\n\n{}", pair.background()),
+            instructions: &format!("{INSTRUCTIONS}{of_history}\n\n{}", pair.background()),
             data: pair.data(),
             fields: &[
                 ("reason", json!({"type": "string"})),

@@ -16,6 +16,7 @@ mod prometheus_servers;
 mod promptfoo;
 mod protocols;
 mod responses;
+mod recorded;
 mod server;
 mod shown_answers;
 mod stable_alone;

@@ -373,3 +373,33 @@ fn a_report_is_written_without_holding_it_in_memory() {
     let report = fs::metadata(directory.path().join("report.html")).unwrap().len() / 1024;
     assert!(report > 55_000 && with < without + report / 2, "{without} KiB, and {with} KiB for {report} KiB");
 }
+
+#[test]
+fn check_and_eval_say_what_becomes_of_recorded_conversations() {
+    let (directory, (_agent, url)) = (tempfile::tempdir().unwrap(), saying("Fine"));
+    let message = |role: &str| json!({"role": role, "content": format!("private text of the {role}")});
+    let asked = json!({"messages": [message("user"), message("assistant"), message("user")]});
+    let action = json!({"messages": [message("user"), message("tool")]});
+    let checked = json!({"turns": [{"message": "Hi", "assert": [{"type": "contains", "value": "Fine"}]}]});
+    let conversation = json!({
+        "protocol": "http", "path": "/v1/chat/completions", "http": {"body": {"q": "{{message}}"}}, "confirm": true,
+        "testsFrom": {"configMap": "real", "key": "r.jsonl"},
+        "judge": {"providerRef": {"name": "judge"}}, "pairwise": {"purpose": "Shoes"},
+    });
+    let metadata = json!({"name": "real", "namespace": "shop"});
+    let metric = json!({"name": "m", "interval": "1m", "count": 1, "successCondition": "result[0] >= 1", "provider": {"conversation": conversation}});
+    let template = json!({"apiVersion": "omnia.altairalabs.ai/v1alpha1", "kind": "RolloutAnalysis", "metadata": metadata, "spec": {"metrics": [metric]}});
+    let questions = String::from_iter(
+        (0..20).map(|number| format!("\n{}", json!({"messages": [{"role": "user", "content": number.to_string()}]}))),
+    );
+    let data = json!({"r.jsonl": format!("{asked}\n{action}\n{checked}{questions}")});
+    let config_map = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data});
+    fs::write(directory.path().join("real.yaml"), format!("{template}\n---\n{config_map}\n")).unwrap();
+
+    for output in [serin_in(directory.path(), &["check"]), eval(&directory, &["real", "--url", &url])] {
+        let text = output.stdout + &output.stderr;
+        assert!(output.code == 0 && !text.contains("private"), "{text}");
+        assert!(text.contains("r.jsonl: skipping line 2, because the last answer called a tool"), "{text}");
+        assert!(text.contains("uses only the first message of 1 recorded conversation"), "{text}");
+    }
+}

@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use super::assertion::{Assertion, Grade};
 use super::field::TestsError;
+use super::recorded::RecordedTurn;
 use super::{Answer, ConversationQuery};
 use crate::object::short_hash;
 use crate::text::{one_line, shorten};
@@ -26,6 +27,8 @@ pub(crate) struct TestCase {
     pub(crate) is_required: bool,
     /// `confirm` of the case.
     pub(super) confirm: Option<bool>,
+    /// Whether it comes from a log of real conversations. It then has one turn.
+    pub(super) is_recorded: bool,
     /// The variable or metadata `kind`, by which losses are counted.
     pub(crate) kind: Option<String>,
     /// The warning if no turn has an assertion, at the first test of the case.
@@ -36,6 +39,8 @@ pub(crate) struct TestCase {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct TestTurn {
     pub(crate) message: String,
+    /// The recorded turns that the request carries before the message.
+    pub(crate) history: Vec<RecordedTurn>,
     /// A merge patch for the body of the request.
     pub(crate) request: Option<Value>,
     pub(crate) assertions: Vec<Assertion>,
@@ -73,6 +78,11 @@ impl TestCase {
         self.confirm != Some(false)
     }
 
+    /// The recorded turns before its first message.
+    pub(crate) fn history(&self) -> &[RecordedTurn] {
+        self.turns.first().map_or(&[], |turn| &turn.history)
+    }
+
     pub(crate) fn forbid_repeats(&mut self) {
         self.confirm = Some(false);
     }
@@ -97,7 +107,9 @@ impl TestCase {
     pub(crate) fn digest(&self) -> String {
         let written = |turn: &TestTurn| {
             let assertions = Vec::from_iter(turn.assertions.iter().map(Assertion::as_written));
-            json!([turn.message, turn.request, turn.threshold, assertions])
+            let fields = json!([turn.message, turn.request, turn.threshold, assertions]);
+            // The digests that are already stored have no history.
+            if turn.history.is_empty() { fields } else { json!([fields, turn.history]) }
         };
         short_hash(Value::from_iter(self.turns.iter().map(written)).to_string().as_bytes())
     }

@@ -10,6 +10,7 @@ use super::assertion::{Assertion, read_transform};
 use super::case::{TestCase, TestTurn};
 use super::field::{MAX_QUOTED, TestField, TestsError};
 use super::goal::UserGoal;
+use super::recorded::{USER_QUESTION, UserQuestion};
 use super::variables::{TestVariables, within_limit};
 use super::{REASONING_TAGS, file_options};
 use crate::text::{one_line, shorten};
@@ -142,6 +143,8 @@ impl<'a> CaseReader<'a> {
                 self.with_goal(test)
             } else if test.value.get("turns").is_some() {
                 self.with_turns(test)
+            } else if test.value.get(USER_QUESTION).is_some() {
+                self.with_user_question(test)
             } else {
                 self.with_vars(test)
             };
@@ -184,6 +187,24 @@ impl<'a> CaseReader<'a> {
         self.add_case(test, &[], turns).map(drop)
     }
 
+    fn with_user_question(&mut self, test: &TestField<'a>) -> Result<(), TestsError> {
+        let question: UserQuestion =
+            serde_json::from_value(test.value[USER_QUESTION].clone()).map_err(|_| test.error("unsupported field"))?;
+        self.bytes += question.history.iter().map(|turn| turn.message.len() + turn.answer.len()).sum::<usize>();
+        let turn = self.turn(test, question.message, &TestVariables::default())?;
+        let turn = self.with_request(test, TestTurn { history: question.history, ..turn })?;
+        let case = self.add_case(test, &[], vec![turn])?;
+        case.is_recorded = question.is_recorded;
+        if case.is_recorded && case.confirm.is_none() {
+            case.forbid_repeats();
+        }
+        // Such a file has hundreds of lines without assertions, so it gets one warning for all.
+        case.unchecked.path.clear();
+        case.unchecked.why = "the file has questions without assertions, so each answer passes".to_owned();
+        case.unchecked.hint = Some("set `compareResponses: true` or `pairwise` in `conversation`".to_owned());
+        Ok(())
+    }
+
     fn with_goal(&mut self, test: &TestField<'a>) -> Result<(), TestsError> {
         if test.value.get("turns").is_some() {
             return Err(test.get("goal")?.error("set either `goal` or `turns`"));
@@ -213,6 +234,10 @@ impl<'a> CaseReader<'a> {
     }
 
     fn with_vars(&mut self, test: &TestField<'a>) -> Result<(), TestsError> {
+        if test.value.get("messages").is_some() {
+            let hint = "write `turns`, or save recorded conversations as JSON Lines, in a key that ends with .jsonl";
+            return Err(test.get("messages")?.error("unsupported field").hint(hint));
+        }
         test.only(&[&PROMPTFOO_FIELDS[..], &CASE_FIELDS, &["turns", "goal"]].concat())?;
         let provider = self.inherited(test, "provider")?;
         let options = [test.get("options")?, self.default.get("options")?];
@@ -306,6 +331,7 @@ impl<'a> CaseReader<'a> {
             is_compared: false,
             misplaced,
             message,
+            history: Vec::new(),
             request: None,
             assertions,
             threshold,
@@ -351,7 +377,17 @@ impl<'a> CaseReader<'a> {
         let quote = || rule.value.as_str().map_or_else(|| rule.text(), |text| within_limit(&rule, text.to_owned()));
         let rule = rule.is_set().then(quote).transpose()?;
         self.bytes += rule.as_ref().map_or(0, String::len);
-        self.cases.push(TestCase { name, turns, simulated_turns: None, rule, kind, is_required, confirm, unchecked });
+        self.cases.push(TestCase {
+            name,
+            turns,
+            simulated_turns: None,
+            rule,
+            kind,
+            is_required,
+            confirm,
+            is_recorded: false,
+            unchecked,
+        });
         Ok(self.cases.last_mut().expect("it was just added"))
     }
 }

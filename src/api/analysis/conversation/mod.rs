@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `case` | a test case and its turns |
 //! | `cases`, `goal` | reads the tests, in the form of Serin and in that of promptfoo |
+//! | `recorded` | real questions and recorded conversations |
 //! | `protocol`, `http_api`, `http_template` | how Serin talks to the agent |
 //! | `answer` | what the agent has said and done |
 //! | `assertion` | what an answer has to meet |
@@ -32,6 +33,7 @@ mod pattern;
 mod pricing;
 mod prompt_json;
 pub(crate) mod protocol;
+pub(crate) mod recorded;
 pub(crate) mod support;
 #[cfg(test)]
 mod tests;
@@ -57,6 +59,7 @@ use http_api::LoginRequest;
 pub(crate) use judge::{JudgeApi, JudgeModel};
 pub(crate) use pricing::Pricing;
 pub(crate) use protocol::ChatProtocol;
+pub(crate) use variables::MAX_TEXT_BYTES;
 
 /// The variable with the message, if a test has several and its file has no `prompts`.
 pub(crate) const QUESTION: &str = "question";

@@ -3,6 +3,7 @@
 use serde_json::Value;
 
 use super::http_api::HttpApi;
+use super::http_template::HISTORY;
 use crate::api::reader::{SpecReader, text};
 
 /// How Serin talks to an agent. A protocol with a block of settings has them in its variant.
@@ -69,6 +70,15 @@ impl ChatProtocol {
         match self {
             Self::OpenAi | Self::OpenAiStream => true,
             Self::Http(api) => api.turn.has_fields(),
+            Self::WebSocket | Self::Rest | Self::A2a { .. } => false,
+        }
+    }
+
+    /// Whether a request has the earlier turns. With other protocols, the server remembers them.
+    pub(crate) fn carries_history(&self) -> bool {
+        match self {
+            Self::OpenAi | Self::OpenAiStream => true,
+            Self::Http(api) => api.turn.uses(HISTORY),
             Self::WebSocket | Self::Rest | Self::A2a { .. } => false,
         }
     }

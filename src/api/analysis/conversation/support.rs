@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::assertion::Assertion;
+use super::recorded::FirstMessages;
 use super::{ChatProtocol, ConversationQuery, TestCase, TestsError};
 use crate::api::analysis::pairwise::MIN_CASES;
 
@@ -27,6 +28,7 @@ pub(crate) fn unsupported(cases: &[TestCase], protocol: Option<&ChatProtocol>) -
             errors.insert(error.hint("set `protocol: openai`, or `protocol: http` with an object in `body` or `form`"));
         }
     }
+    errors.extend(protocol.and_then(|protocol| FirstMessages::of(cases, protocol).err()));
     Vec::from_iter(errors)
 }
 

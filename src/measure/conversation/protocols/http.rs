@@ -80,6 +80,13 @@ impl<'a> HttpSession<'a> {
         Ok(AgentResponse::read(response).await?.noted_on(line))
     }
 
+    /// Adds the current message and its `answer` to `{{history}}`.
+    fn add_to_history(&mut self, answer: &str) {
+        self.values.set(ANSWER, answer);
+        let items = Vec::from_iter(self.api.history_items.iter().filter_map(|item| self.values.json(item)));
+        self.values.history.extend(items);
+    }
+
     /// Takes the IDs from the `first` response of a turn, and sends the second request.
     async fn follow_up(
         &mut self,
@@ -104,6 +111,11 @@ impl<'a> HttpSession<'a> {
 impl ChatSession for HttpSession<'_> {
     async fn say(&mut self, line: &Line<'_>, turn: &TestTurn) -> Result<Answer, String> {
         let api = self.api;
+        for recorded in &turn.history {
+            self.values.set(MESSAGE, &recorded.message);
+            self.values.set(TURN_ID, Uuid::new_v4());
+            self.add_to_history(&recorded.answer);
+        }
         self.values.set(MESSAGE, &turn.message);
         self.values.set(TURN_ID, Uuid::new_v4());
         self.values.own_fields.clone_from(&turn.request);
@@ -128,9 +140,7 @@ impl ChatSession for HttpSession<'_> {
         {
             return Err(selects_nothing("idPath", path));
         }
-        self.values.set(ANSWER, &answer.text);
-        let items = Vec::from_iter(api.history_items.iter().filter_map(|item| self.values.json(item)));
-        self.values.history.extend(items);
+        self.add_to_history(&answer.text);
         Ok(answer)
     }
 }

@@ -36,6 +36,10 @@ impl ChatHistory {
 #[async_trait]
 impl ChatSession for ChatHistory {
     async fn say(&mut self, line: &Line<'_>, turn: &TestTurn) -> Result<Answer, String> {
+        for recorded in &turn.history {
+            self.messages.push(json!({"role": "user", "content": recorded.message}));
+            self.messages.push(json!({"role": "assistant", "content": recorded.answer}));
+        }
         self.messages.push(json!({"role": "user", "content": turn.message}));
         let mut request = json!({"model": self.model, "messages": self.messages, "stream": self.asks_for_stream});
         // Not all servers accept this field.

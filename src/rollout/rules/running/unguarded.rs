@@ -7,6 +7,7 @@ use super::check::CheckTests;
 use crate::api::analysis::Metric;
 use crate::api::analysis::confirm::CaseFinding;
 use crate::api::analysis::conversation::TestCase;
+use crate::api::analysis::conversation::recorded::fit_to_protocol;
 use crate::manifest::read_cases;
 use crate::rollout::facts::Fact;
 use crate::rollout::input::context::AgentContext;
@@ -97,6 +98,10 @@ fn excusable_cases(agent: &AgentContext<'_>, metric: &Metric) -> Vec<TestCase> {
     let Ok(request) = ConversationRequest::new(agent, metric, query, None) else { return Vec::new() };
     let is_repeated = query.confirms() || request.runs_alone() && query.confirm.is_none();
     let mut cases = read_cases(query, request.config_map.as_deref()).unwrap_or_default();
+    // The ID of a case depends on the message that is sent.
+    if fit_to_protocol(&mut cases, &request.protocol).is_err() {
+        return Vec::new();
+    }
     cases.retain(|case| is_repeated && case.may_repeat() && !case.is_required);
     cases
 }
