@@ -19,7 +19,7 @@ pub(crate) fn holds(data: &[u8]) {
     let metadata = json!({"name": "t", "namespace": "default"});
     let template = json!({
         "apiVersion": "omnia.altairalabs.ai/v1alpha1", "kind": "RolloutAnalysis", "metadata": metadata,
-        "spec": {"metrics": [metric("t.csv"), metric("t.yaml"), metric("t.jsonl")]},
+        "spec": {"metrics": [metric("t.csv"), metric("t.yaml"), metric("t.jsonl"), metric("t.txt")]},
     });
     let files = json!({"t.csv": text, "t.yaml": text, "t.jsonl": text, "t.txt": text});
     let config_map = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": files});
