@@ -172,7 +172,14 @@ impl ProbeClient {
         let other = self.probe(&agent, OTHER_MESSAGE).await.answer;
         // An error or a receipt can quote the message.
         let unquoted = |text: &str| text.replace(MESSAGE, "").replace(OTHER_MESSAGE, "");
-        let depends_on_message = other.is_ok_and(|other| !is_same_text(&unquoted(text), &unquoted(&other)));
+        let mut depends_on_message = other.as_ref().is_ok_and(|other| !is_same_text(&unquoted(text), &unquoted(other)));
+        // The labels of a classifier look like IDs, but the same message gets the same one again.
+        if !depends_on_message
+            && suspicion == NonAnswer::Receipt
+            && other.is_ok_and(|other| unquoted(&other) != unquoted(text))
+        {
+            depends_on_message = self.probe(&agent, MESSAGE).await.answer.is_ok_and(|again| again == text);
+        }
         (!depends_on_message).then_some(suspicion)
     }
 

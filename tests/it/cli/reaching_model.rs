@@ -102,6 +102,16 @@ fn an_answer_that_depends_on_the_message_counts_beside_any_code() {
 }
 
 #[test]
+fn the_labels_of_a_classifier_are_no_receipts() {
+    fn classifier(_: &[String], request: &str) -> (u16, String) {
+        ok(&json!({"answer": if request.contains("Hello!") { "LABEL_1" } else { "LABEL_2" }}))
+    }
+    let (code, notes, agent) =
+        init(&repository(&[]), &LoggedApp::start(classifier), r#"curl HOST/ask -d '{"q": "a"}'"#, &[]);
+    assert!(code == 0 && agent.contains("{$.answer}"), "{notes}");
+}
+
+#[test]
 fn a_narrow_assistant_gets_its_test_and_a_warning() {
     for script in [
         r#"200 {"message": "<refusal>"}"#,

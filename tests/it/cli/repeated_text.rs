@@ -84,6 +84,7 @@ fn new_pieces_that_start_alike_are_joined() {
         &["a", "ab"],
         &["ha", "ha", "ha", "ha", "ha", "ha!"],
         &["1", "10", "100"],
+        &["10", "100", "1000", "10000"],
         &["very ", "very good"],
         &["I am sorry. ", "I am sorry. ", "No."],
         &["Refunds", "Refunds take", " five days."],

@@ -49,7 +49,9 @@ impl RepeatedText {
     /// Adds a `piece` that repeats the previous one.
     pub(super) fn add(&mut self, piece: &str) {
         let has_grown = piece.len() > self.last.len();
-        if !self.is_last_counted && (has_grown || is_phrase(&self.last)) {
+        // A model that counts can send a number that starts with the previous one.
+        let is_number = piece.trim().bytes().all(|byte| byte.is_ascii_digit());
+        if !self.is_last_counted && !is_number && (has_grown || is_phrase(&self.last)) {
             self.repeated_bytes += self.last.trim().len();
             self.is_last_counted = true;
         }
