@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::case_error::CaseError;
+use super::case_error::{CaseError, CaseErrorCause};
 use super::judge_client::{JudgeClient, JudgeFault, JudgeSecret};
 use super::judge_errors::VendorError;
 use super::judge_reply::{check_fully_read, judgement, reply_object};
@@ -154,6 +154,10 @@ impl<'a> Judge<'a> {
                     return Ok(response);
                 }
                 Err(JudgeFault::Other(why)) => return Err(why.into()),
+                // Some vendors add the limit to the prompt, and compare the sum with their context.
+                Err(JudgeFault::Vendor(error)) if limit.is_some() && error.cause() == CaseErrorCause::Length => {
+                    self.accepted_limit.store(LIMIT_FIELDS.len(), Ordering::Relaxed);
+                }
                 Err(JudgeFault::Vendor(error)) if !error.is_about_form() => return Err(self.failure(&error)),
                 Err(JudgeFault::Vendor(error)) => {
                     let is_last_form = index + 1 == forms.len();

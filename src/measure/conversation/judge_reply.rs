@@ -10,6 +10,14 @@ use crate::api::analysis::conversation::{Answer, Judgement, REASONING_TAGS};
 /// No context is so small that a server keeps fewer tokens. A gateway can report a made-up count.
 const FEWEST_KEPT_TOKENS: u64 = 240;
 
+/// Some gateways leave the cached tokens out of `prompt_tokens`.
+const PROMPT_COUNTS: [&str; 4] = [
+    "/prompt_tokens",
+    "/cache_read_input_tokens",
+    "/cache_creation_input_tokens",
+    "/prompt_tokens_details/cached_tokens",
+];
+
 /// The fewest tokens for a character of Chinese, Japanese or Korean, and for any other letter
 /// outside ASCII. Most tokenizers need over a third more.
 const TOKENS_PER_IDEOGRAPH: f64 = 0.45;
@@ -18,7 +26,8 @@ const TOKENS_PER_LETTER: f64 = 0.2;
 /// Ollama cuts a long prompt without an error, usually to half its context. It then reports fewer
 /// tokens than the `prompt` can have.
 pub(super) fn check_fully_read(response: &Value, prompt: &str) -> Result<(), CaseError> {
-    let tokens = response["usage"]["prompt_tokens"].as_u64().unwrap_or(0);
+    let counts = PROMPT_COUNTS.iter().filter_map(|count| response["usage"].pointer(count)?.as_u64());
+    let tokens = counts.fold(0, u64::saturating_add);
     if tokens >= FEWEST_KEPT_TOKENS && (tokens as f64) < fewest_tokens(prompt) {
         let why = format!("it has read only {tokens} tokens of the case; raise the context length of its server");
         return Err(CaseError { why, cause: CaseErrorCause::Length });

@@ -9,6 +9,7 @@ use tokio::time::timeout;
 use super::endpoint::{AgentEndpoint, Respondent as _};
 use super::judge::{Judge, JudgeTask};
 use super::line::Line;
+use super::throttling::LastResponse;
 use crate::api::analysis::conversation::{Answer, Exchange, TestCase, TestTurn, TextReading, TokenCounts};
 
 const INSTRUCTIONS: &str = "You play a user who chats with an AI agent. The message to you is JSON with the turns so \
@@ -85,11 +86,11 @@ impl SimulatedUser<'_> {
                 };
                 agent.say(line, session.as_mut(), &turn).await
             };
+            let may_be_farewell = is_last && !exchanges.is_empty();
             match line.within_timeout(exchange).await? {
-                // An agent need not reply to a farewell.
-                Ok(answer) if is_last && !exchanges.is_empty() => {
-                    exchanges.push(PastTurn { message: turn.message, answer });
-                }
+                // An agent need not reply to a farewell, and may have closed the conversation.
+                Ok(answer) if may_be_farewell => exchanges.push(PastTurn { message: turn.message, answer }),
+                Err(_) if may_be_farewell && line.counts.lock().last_response == LastResponse::ClientError => break,
                 Ok(answer) if answer.text.trim().is_empty() => return Ok(Ok(vec![answer])),
                 Ok(answer) => exchanges.push(PastTurn { message: turn.message, answer }),
                 Err(why) => return Ok(Err(why)),

@@ -104,3 +104,20 @@ async fn the_limit_on_tokens_is_sent_in_a_form_that_works() {
     let limits = |request: &String| ["max_tokens", "max_completion_tokens"].map(|field| body(request)[field].as_u64());
     assert_eq!(Vec::from_iter(judge.requests().iter().map(limits)), [[Some(50), None], [None, Some(50)], [None, None]]);
 }
+
+#[tokio::test]
+async fn a_limit_that_exceeds_the_context_is_dropped() {
+    let of_context = json_response("400 Bad Request", &json!({"error": {"code": "context_length_exceeded"}}));
+    for refusal in [of_context, json_response("413 Content Too Large", &json!({}))] {
+        let judge = judge(vec![refusal]).await;
+        judged("a", &judge, &json!({"defaults": {"maxTokens": 8192}})).await.measure().await.unwrap();
+        assert!(body(&judge.requests()[1])["max_tokens"].is_null());
+    }
+}
+
+#[tokio::test]
+async fn cached_tokens_count_as_read() {
+    let usage = json!({"prompt_tokens": 300, "cache_read_input_tokens": 900});
+    let reply = json_response("200 OK", &json!({"choices": [{"message": {"content": PASS}}], "usage": usage}));
+    judged(&"word ".repeat(450), &TestServer::always(reply).await, &json!({})).await.measure().await.unwrap();
+}

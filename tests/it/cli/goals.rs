@@ -109,6 +109,22 @@ fn the_last_message_is_sent_and_the_report_shows_each_turn() {
 }
 
 #[test]
+fn an_agent_may_refuse_the_farewell_of_a_closed_conversation() {
+    fn leaving_user(earlier: &[String], _: &str) -> (u16, String) {
+        let reply =
+            json!({"message": if earlier.is_empty() { "Order 7." } else { "Bye" }, "done": !earlier.is_empty()});
+        (200, json!({"choices": [{"message": {"content": reply.to_string()}}]}).to_string())
+    }
+    fn closing(earlier: &[String], request: &str) -> (u16, String) {
+        if request.contains("Bye") { (409, String::new()) } else { echo(earlier, request) }
+    }
+    let tests = json!([{"goal": GOAL, "assert": [{"type": "contains", "value": "Which reason?"}]}]);
+    let directory = with_tests(json!({"protocol": "openai"}), &tests);
+    let (agent, user) = (LoggedApp::start(closing), LoggedApp::start(leaving_user));
+    expect(&directory, &eval(agent.server.port, &user), 0, &["1 of 1"]);
+}
+
+#[test]
 fn a_failure_of_the_simulated_user_says_nothing_about_the_agent() {
     let agent = LoggedApp::start(echo);
     let directory = with_tests(json!({}), &json!([{"goal": GOAL, "assert": [{"type": "contains", "value": "never"}]}]));
