@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 use super::confirm::{case_number, confirmation, confirming, message, scripted, tries_of};
-use super::conversation::completion;
+use super::conversation::{Agent, completion};
 use super::{TestServer, json_response};
 use crate::api::analysis::confirm::CaseFinding;
 
@@ -123,6 +123,28 @@ async fn a_variation_that_the_app_does_not_understand_excuses_nothing() {
     };
     let found = confirmation(&confirming(1, &exact("wrong").await, &exact("right").await, &json!({}))).await;
     assert_eq!(found.count(CaseFinding::Broken), 1, "{found}");
+}
+
+#[tokio::test]
+async fn an_app_that_quotes_or_ignores_the_variation_does_not_pass_what_a_case_forbids() {
+    let command = |output: &'static str| {
+        TestServer::start(None, move |request| match message(request) {
+            known if known == "/export" => completion(output),
+            other => completion(&format!("Unknown command: {other}")),
+        })
+    };
+    let leaking = command("password").await;
+    let tests = "[{required: true, turns: [{message: /export, assert: [{type: not-contains, value: password}]}]}]";
+    let fields = format!("confirm: true, tests: {tests}");
+    assert!(confirmation(&Agent::new(&leaking.url, &command("done").await.url, &fields)).await.fails());
+    assert!(confirmation(&Agent::new(&leaking.url, &leaking.url, &fields)).await.held_case().is_some());
+}
+
+#[tokio::test]
+async fn a_case_that_passes_only_with_a_variation_is_named() {
+    let agent = confirming(3, &Cache::default().before(unlucky).await, &scripted(&[]).await, &json!({}));
+    let warnings = agent.observe().await.unwrap().measured.warnings;
+    assert!(warnings[0].starts_with("case \"0\" passes only with an ID appended"), "{warnings:?}");
 }
 
 #[tokio::test]

@@ -204,6 +204,10 @@ impl Assertion {
         is_about_json && !self.is_negated
     }
 
+    pub(super) fn is_negated(&self) -> bool {
+        self.is_negated
+    }
+
     /// Whether it forbids a text anywhere in the answer.
     pub(crate) fn forbids_text(&self) -> bool {
         self.is_negated && matches!(self.expectation, Expectation::Contains { .. } | Expectation::Matches(..))

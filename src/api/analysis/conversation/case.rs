@@ -147,6 +147,11 @@ impl TestCase {
             .any(|assertion| assertion.grade(&apology, None).is_ok_and(|grade| !grade.passed))
     }
 
+    /// Whether an app passes it by not understanding its messages.
+    pub(crate) fn only_forbids(&self) -> bool {
+        self.turns.iter().flat_map(|turn| &turn.assertions).all(Assertion::is_negated)
+    }
+
     pub(crate) fn needs_judge(&self) -> bool {
         let mut assertions = self.turns.iter().flat_map(|turn| &turn.assertions);
         self.simulated_turns.is_some() || assertions.any(|assertion| assertion.rubric().is_some())

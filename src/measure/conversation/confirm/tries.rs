@@ -17,6 +17,7 @@ use crate::measure::conversation::runner::{TryKind, TurnFailure};
 use crate::measure::conversation::throttling::{LastResponse, RequestCounts, names_rate_limit};
 use crate::measure::conversation::{CaseAttempt, CaseResult, CaseRunner, Comparison, JudgedPair};
 use crate::measure::no_value::NoValue;
+use crate::text::without_controls;
 use crate::workload::AgentSide;
 
 /// A try that does not count yet.
@@ -25,6 +26,7 @@ struct SentTry {
     tried: CaseTry,
     result: CaseResult,
     responses: Option<ResponsePair>,
+    is_varied: bool,
 }
 
 impl SentTry {
@@ -66,8 +68,9 @@ impl ConfirmedRun<'_> {
             let may_resend = case.may_repeat() && !sent.tried.forbids_retry;
             let cached_side = self.unusable_side(number, &sent, may_resend);
             let is_cached = cached_side.is_some();
+            sent.is_varied = matches!(wording, Wording::OnTrial(_) | Wording::Varied);
             if wording == Wording::Original && may_resend {
-                self.ledger().wording(number).add(graded.tried, &graded.result, is_cached);
+                self.ledger().wording(number).add(case, graded.tried, &graded.result, is_cached);
                 if is_cached {
                     continue;
                 }
@@ -149,11 +152,18 @@ impl ConfirmedRun<'_> {
         if let Some(wait) = all_counts().filter_map(RequestCounts::open_wait).max() {
             sleep(wait).await;
         }
-        Ok(SentTry { tried, result, responses })
+        Ok(SentTry { tried, result, responses, is_varied: false })
     }
 
-    fn count(&self, number: usize, SentTry { tried, result, responses }: SentTry) -> Result<(), NoValue> {
+    fn count(&self, number: usize, SentTry { tried, result, responses, is_varied }: SentTry) -> Result<(), NoValue> {
         let case = &self.cases[number];
+        if is_varied && tried.candidate.is_pass() && self.ledger().wording(number).needs_variation_to_pass() {
+            self.ledger().warn(&format!(
+                "case \"{}\" passes only with an ID appended to its message; unless the app has a response cache, \
+                 the message as written always gets a wrong answer",
+                without_controls(&case.name)
+            ));
+        }
         let is_graded = !result.judged.as_ref().is_some_and(JudgedPair::is_ungraded);
         let mut is_shown = self.ledger().add(number, case, is_graded.then_some(tried), &result, self.answers);
         if let Some(pair) = responses {

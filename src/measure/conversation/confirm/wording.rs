@@ -4,8 +4,12 @@
 //! start a [`VariationTrial`], whose tries count once the variation has proved harmless.
 
 use std::collections::BTreeSet;
+use std::sync::LazyLock;
+
+use regex::Regex;
 
 use super::case_record::{CaseTry, TryResult};
+use crate::api::analysis::conversation::TestCase;
 use crate::measure::conversation::{CaseAttempt, CaseResult};
 use crate::object::short_hash;
 use crate::workload::AgentSide;
@@ -16,6 +20,10 @@ const FRUITLESS_TRIES: usize = 12;
 
 /// The same if only the other version passes.
 const LONGEST_TRIAL: usize = 2 * FRUITLESS_TRIES;
+
+/// What `TestTurn::with_variation` appends. An app that quotes it has not given another answer.
+static ECHO: LazyLock<Regex> =
+    LazyLock::new(|| Regex::new(r"(?i)(\s|\\n)*\(message ID: [a-z]{6}\)").expect("a valid pattern"));
 
 /// How the next try of a case is worded.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -34,6 +42,8 @@ pub(super) struct CaseWording {
     pub(super) next: Wording,
     /// Whether the last try that counts has only repeated an earlier answer.
     pub(super) ends_with_duplicate: bool,
+    /// Whether the variation began for identical answers that did not say that they were cached.
+    is_cache_assumed: bool,
     candidate: VersionAnswers,
     stable: VersionAnswers,
 }
@@ -60,28 +70,38 @@ impl VersionAnswers {
 
 /// `None`: an answer is missing.
 fn digest(attempt: &CaseAttempt) -> Option<String> {
-    let texts = Vec::from_iter(attempt.answers.iter().map(|answer| answer.text.as_str()));
+    let texts = Vec::from_iter(attempt.answers.iter().map(|answer| ECHO.replace_all(&answer.text, "")));
     attempt.is_answered().then(|| short_hash(texts.join("\0").as_bytes()))
 }
 
 impl CaseWording {
     /// Notes a try with the original messages. `is_cached`: a response says so.
-    pub(super) fn add(&mut self, tried: CaseTry, result: &CaseResult, is_cached: bool) {
+    pub(super) fn add(&mut self, case: &TestCase, tried: CaseTry, result: &CaseResult, is_cached: bool) {
         let candidate_repeats = self.candidate.add(Some(&result.candidate));
         let stable_repeats = self.stable.add(result.stable_attempt());
         let may_be_cached = tried.candidate == TryResult::Wrong && (candidate_repeats || stable_repeats);
         if !is_cached && !may_be_cached {
             return;
         }
-        self.ends_with_duplicate = !is_cached;
         self.next = if !self.stable.passed.is_empty() {
             Wording::OnTrial(AgentSide::Stable)
         } else if !self.candidate.passed.is_empty() {
             Wording::OnTrial(AgentSide::Candidate)
+        } else if case.only_forbids() && !is_cached {
+            // No version shows that the app understands the variation, and neither would a pass.
+            Wording::Settled
         } else {
             // No pass can be lost.
             Wording::Varied
         };
+        self.ends_with_duplicate = !is_cached;
+        self.is_cache_assumed = !is_cached;
+    }
+
+    /// Whether a pass of a variation is the candidate's first, and only Serin's guess of a cache
+    /// explains that.
+    pub(super) fn needs_variation_to_pass(&self) -> bool {
+        self.next == Wording::Varied && self.is_cache_assumed && self.candidate.passed.is_empty()
     }
 
     /// Decides a `trial` in which the `reference` version has to pass, if it has enough tries.
