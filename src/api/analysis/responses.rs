@@ -183,7 +183,7 @@ impl fmt::Display for ConfirmedLoss {
             (Loss::Part(_), 0) => write!(f, " (in none of {} answers)", candidate.tries)?,
             (Loss::Part(_), _) => write!(f, " (in none of {} answers, stable in {})", candidate.tries, stable.passed)?,
             (Loss::OneText | Loss::CutOff, 0) => {
-                write!(f, " (in {} of {} tries)", candidate.missed(), candidate.tries)?
+                write!(f, " (in {} of {} tries)", candidate.missed(), candidate.tries)?;
             }
             (Loss::OneText | Loss::CutOff, _) => {
                 write!(f, " (in {} of {} tries, stable in {})", candidate.missed(), candidate.tries, stable.missed())?;

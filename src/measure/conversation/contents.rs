@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use super::approvals::{ADK_REQUEST, ApprovalRequests};
 use super::events::{CALL_FIELDS, StreamEvent, called_tools, types_of};
@@ -34,7 +34,7 @@ const ANSWER_LISTS: [&str; 4] = ["choices", "content", "parts", "tool_call_chunk
 const GENERIC_NAMES: [&str; 4] = ["data", "items", "output", "value"];
 
 /// The lists below a field with one of these words describe the run or its vendor.
-const DIAGNOSTIC_WORDS: [&str; 16] = [
+const DIAGNOSTIC_WORDS: [&str; 17] = [
     "error",
     "exception",
     "failure",
@@ -51,6 +51,7 @@ const DIAGNOSTIC_WORDS: [&str; 16] = [
     "thinking",
     "invalid",
     "metric",
+    "schema",
 ];
 
 /// Does nothing unless the turn is compared.
@@ -75,6 +76,12 @@ impl ContentsReader {
         }
         self.add_tools(&event.called_tools());
         self.walk(&event.with_name(), PartKind::List);
+        // AG-UI has the result of a tool as JSON in a string.
+        if event.is(&["TOOL_CALL_RESULT"])
+            && let Some(Ok(result)) = event.data["content"].as_str().map(serde_json::from_str::<Value>)
+        {
+            self.walk(&json!({"TOOL_CALL_RESULT": result}), PartKind::List);
+        }
     }
 
     pub(super) fn add_body(&mut self, body: &Value) {

@@ -23,6 +23,8 @@ const PAUSE: &str = "gave one text to different messages; in case that is an out
 const AI_SDK: &str = "protocol: http, path: /chat, http: {body: {messages: [{content: '{{message}}'}]}, \
     answerPath: \"{[?(@.type=='text-delta')].delta}\", toolCallsPath: \"{[?(@.type=='tool-input-available')]}\"}";
 
+type Script = fn(usize) -> Value;
+
 /// The index of the topic. A variation does not change it.
 fn topic(request: &str) -> usize {
     TOPICS.iter().position(|topic| message(request).starts_with(&format!("About the {topic}?"))).unwrap()
@@ -80,7 +82,7 @@ fn table(found: &Confirmation) -> Vec<String> {
 #[tokio::test]
 async fn each_kind_of_part_can_be_lost() {
     let plain = app(good).await;
-    let stables: [(fn(usize) -> Value, &str); 5] = [
+    let stables: [(Script, &str); 5] = [
         (with_sources, r#"list "sources""#),
         (|topic| with_field(topic, "tool_calls", json!([{"name": "lookup"}])), r#"tool "lookup""#),
         (|topic| with_text(topic, "TOPIC.\n<related id=1>\nMore?\n</related>"), r#"block "related""#),
@@ -292,6 +294,30 @@ async fn a_skipped_approval_fails_at_its_only_try_and_a_new_one_passes() {
             confirmation(&comparing(&careful, stable, AI_SDK, &json!({}))).await.summary(),
             "10 of 10 cases passed"
         );
+    }
+}
+
+/// Searches in each case, as AG-UI streams it. `None`: it asks for approval instead.
+async fn searching(sources: Option<Value>) -> TestServer {
+    TestServer::start(None, move |request| {
+        let result = match &sources {
+            Some(sources) => json!({"type": "TOOL_CALL_RESULT", "content": json!({"sources": sources}).to_string()}),
+            None => json!({"type": "CUSTOM", "interrupts": [{"toolCallId": "c1"}]}),
+        };
+        let call = json!({"type": "TOOL_CALL_START", "toolCallId": "c1", "toolCallName": "search"});
+        let text = json!({"type": "text-delta", "delta": format!("Done: {}", TOPICS[topic(request)].to_uppercase())});
+        let stream = String::from_iter([call, result, text].map(|event| format!("data: {event}\n\n")));
+        Reply::Response(response("200 OK", "text/event-stream", stream))
+    })
+    .await
+}
+
+#[tokio::test]
+async fn the_result_of_a_tool_can_be_lost_but_not_by_waiting_for_approval() {
+    let stable = searching(Some(json!(["a.md"]))).await;
+    for (sources, lost) in [(Some(json!([])), Some(r#"has lost the list "sources""#)), (None, None)] {
+        let found = confirmation(&comparing(&searching(sources).await, &stable, AI_SDK, &json!({}))).await;
+        assert_eq!(loss(&found).as_deref(), lost);
     }
 }
 

@@ -209,7 +209,8 @@ fn cut_off(first: &[&ResponsePair]) -> Option<SuspectedLoss> {
 }
 
 fn lost_parts(first: &[&ResponsePair], all: &[&ResponsePair]) -> Vec<SuspectedLoss> {
-    let of_stable = first.iter().flat_map(|pair| &pair.stable).flat_map(|stable| &stable.traits.parts);
+    let complete = first.iter().filter(|pair| !pair.has_new_approval());
+    let of_stable = complete.flat_map(|pair| &pair.stable).flat_map(|stable| &stable.traits.parts);
     let is_lost = |part: &ResponsePart| all.iter().all(|pair| !pair.candidate.traits.parts.contains(part));
     let lost = frequent(of_stable.filter(|part| part.is_guarded()), MIN_CASES).into_iter().filter(is_lost);
     lost.map(|part| SuspectedLoss::new(Loss::Part(part))).collect()

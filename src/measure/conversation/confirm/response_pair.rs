@@ -58,6 +58,12 @@ impl ResponsePair {
         (result.candidate.is_answered() || pair.skips_approval()).then_some(pair)
     }
 
+    /// Whether the candidate has stopped earlier than stable, so that its answer is not complete.
+    pub(super) fn has_new_approval(&self) -> bool {
+        let awaited = &self.candidate.traits.awaited;
+        self.stable.as_ref().is_some_and(|stable| awaited.iter().any(|tool| stable.traits.has_run(tool)))
+    }
+
     pub(super) fn skips_approval(&self) -> bool {
         self.unapproved_tools().next().is_some()
     }
@@ -74,9 +80,12 @@ impl SuspectedLoss {
         Self { loss, stock_texts: BTreeSet::new() }
     }
 
-    /// `None`: there is no response of stable.
+    /// `None`: the try says nothing about this loss.
     pub(super) fn in_try(&self, pair: &ResponsePair) -> Option<LossTry> {
         let stable = pair.stable.as_ref()?;
+        if matches!(self.loss, Loss::Part(_)) && pair.has_new_approval() {
+            return None;
+        }
         let passes = |version: &VersionResponse| match &self.loss {
             Loss::Approval(tool) => !version.traits.has_run(tool) || !stable.traits.awaited.contains(tool),
             Loss::OneText => {
