@@ -16,7 +16,7 @@ use crate::rollout::state::response_changes::{ComparedResponses, ResponseChanges
 /// So many cases must show a lost part, or share a text.
 pub(super) const MIN_CASES: usize = 3;
 
-/// The losses share the risk of a false alarm, as so many cases do.
+/// Each loss gets the significance level of one case in a metric with this many cases.
 const SHARES_OF_RISK: usize = 20;
 
 /// A remembered response may have been a lucky one, and cannot be repeated. So a loss must show in
@@ -146,8 +146,7 @@ impl TryLedger {
 
     pub(super) fn has_one_text_on_both(&self) -> bool {
         let first = self.first_responses();
-        let most = MIN_CASES.max(first.len() / 2 + 1);
-        !frequent(first.iter().flat_map(|pair| &pair.candidate.text), most).is_empty() && one_text(&first).is_none()
+        majority_text(&first).is_some() && one_text(&first).is_none()
     }
 
     pub(super) fn response_changes(&self) -> Option<ResponseChanges> {
@@ -192,9 +191,14 @@ fn frequent<'a, T: Ord + Clone + 'a>(values: impl Iterator<Item = &'a T>, times:
     counts.into_iter().filter(|(_, count)| *count >= times).map(|(value, _)| value.clone()).collect()
 }
 
-fn one_text(first: &[&ResponsePair]) -> Option<SuspectedLoss> {
+/// The digest of the text that the candidate gives in most cases.
+fn majority_text(first: &[&ResponsePair]) -> Option<String> {
     let most = MIN_CASES.max(first.len() / 2 + 1);
-    let own = frequent(first.iter().flat_map(|pair| &pair.candidate.text), most).pop_first()?;
+    frequent(first.iter().flat_map(|pair| &pair.candidate.text), most).pop_first()
+}
+
+fn one_text(first: &[&ResponsePair]) -> Option<SuspectedLoss> {
+    let own = majority_text(first)?;
     let mut stock_texts = frequent(first.iter().flat_map(|pair| &pair.stable).flat_map(|it| &it.text), MIN_CASES);
     stock_texts.insert(own);
     let suspected = SuspectedLoss { loss: Loss::OneText, stock_texts };

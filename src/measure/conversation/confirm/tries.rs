@@ -60,15 +60,15 @@ impl ConfirmedRun<'_> {
         let mut on_trial = Vec::new();
         loop {
             let wording = self.ledger().wording(number).next;
-            let mut sent = match wording {
-                Wording::Original | Wording::Settled => self.send(number, case, comparison).await?,
-                Wording::OnTrial(_) | Wording::Varied => self.send(number, &case.varied(), comparison).await?,
+            let varied = match wording {
+                Wording::Original | Wording::Settled => None,
+                Wording::OnTrial(_) | Wording::Varied => Some(case.varied()),
             };
+            let mut sent = self.send(number, varied.as_ref().unwrap_or(case), comparison).await?;
             let graded = sent.clone().graded_by(self.ledger().repeated_loss.as_ref());
             let may_resend = case.may_repeat() && !sent.tried.forbids_retry;
             let cached_side = self.unusable_side(number, &sent, may_resend);
             let is_cached = cached_side.is_some();
-            sent.is_varied = matches!(wording, Wording::OnTrial(_) | Wording::Varied);
             if wording == Wording::Original && may_resend {
                 self.ledger().wording(number).add(case, graded.tried, &graded.result, is_cached);
                 if is_cached {
@@ -152,7 +152,8 @@ impl ConfirmedRun<'_> {
         if let Some(wait) = all_counts().filter_map(RequestCounts::open_wait).max() {
             sleep(wait).await;
         }
-        Ok(SentTry { tried, result, responses, is_varied: false })
+        let is_varied = case.turns.iter().any(|turn| turn.is_varied);
+        Ok(SentTry { tried, result, responses, is_varied })
     }
 
     fn count(&self, number: usize, SentTry { tried, result, responses, is_varied }: SentTry) -> Result<(), NoValue> {
@@ -160,7 +161,7 @@ impl ConfirmedRun<'_> {
         if is_varied && tried.candidate.is_pass() && self.ledger().wording(number).needs_variation_to_pass() {
             self.ledger().warn(&format!(
                 "case \"{}\" passes only with an ID appended to its message; unless the app has a response cache, \
-                 the message as written always gets a wrong answer",
+                 the message as written may always get a wrong answer",
                 without_controls(&case.name)
             ));
         }
