@@ -9,6 +9,9 @@ use serde::{Deserialize, Serialize};
 
 use super::confirm::CaseTries;
 
+/// So many cases must show a lost part, or share a text.
+pub(crate) const MIN_CASES: usize = 3;
+
 /// How many cases and parts the state remembers of the last good release.
 const MAX_REMEMBERED_CASES: usize = 100;
 const MAX_REMEMBERED_PARTS: usize = 400;

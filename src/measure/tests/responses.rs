@@ -97,6 +97,25 @@ async fn each_kind_of_part_can_be_lost() {
 }
 
 #[tokio::test]
+async fn among_many_cases_a_rare_fence_may_change_its_language() {
+    let server = async |language: &'static str, with_fence: usize| {
+        let respond = move |request: &str| {
+            let number = message(request).chars().take_while(|letter| *letter == 'a').count();
+            let fence = if number <= with_fence { format!("```{language}\nls\n```") } else { String::new() };
+            json_response("200 OK", &with_text(0, &format!("{}\n{fence}", "word".repeat(number))))
+        };
+        TestServer::start(None, respond).await
+    };
+    let tests = Value::from_iter((1..=80).map(|number| json!({"turns": [{"message": "a".repeat(number) + "?"}]})));
+    for (with_fence, expected) in [(3, None), (4, Some(r#"has lost the code fence "sh""#))] {
+        let candidate = server("bash", with_fence).await;
+        let stable = server("sh", with_fence).await;
+        let agent = Agent::new(&candidate.url, &stable.url, &format!("compareResponses: true, tests: {tests}"));
+        assert_eq!(loss(&confirmation(&agent).await).as_deref(), expected);
+    }
+}
+
+#[tokio::test]
 async fn a_rejection_has_one_sentence_and_one_example() {
     let candidate = app(|topic| with(good(topic), "/sources", json!([]))).await;
     let agent = comparing(&candidate, &app(with_sources).await, "", &json!({}));

@@ -10,11 +10,8 @@ use super::case_record::CaseRecord;
 use super::ledger::TryLedger;
 use super::response_pair::{ResponsePair, SuspectedLoss, VersionResponse};
 use crate::api::analysis::confirm::{CaseFinding, CaseTries, MAX_TRIES};
-use crate::api::analysis::responses::{ConfirmedLoss, Loss, RememberedResponses, ResponsePart};
+use crate::api::analysis::responses::{ConfirmedLoss, Loss, MIN_CASES, PartKind, RememberedResponses, ResponsePart};
 use crate::rollout::state::response_changes::{ComparedResponses, ResponseChanges};
-
-/// So many cases must show a lost part, or share a text.
-pub(super) const MIN_CASES: usize = 3;
 
 /// Each loss gets the significance level of one case in a metric with this many cases.
 const SHARES_OF_RISK: usize = 20;
@@ -22,6 +19,10 @@ const SHARES_OF_RISK: usize = 20;
 /// A remembered response may have been a lucky one, and cannot be repeated. So a loss must show in
 /// all tries that one case can have, of which one may be a duplicate.
 const LEAD_IN_PLACE: u32 = MAX_TRIES - 1;
+
+/// A fence counts if one in so many cases has it. Models label rare code differently, such as `sh`
+/// and `bash`.
+const CASES_PER_FENCE: usize = 20;
 
 /// How many further losses a waiver covers.
 const MAX_OTHERS: usize = 16;
@@ -70,20 +71,20 @@ impl TryLedger {
         let others = self.suspected_losses().into_iter().map(|suspected| suspected.loss);
         let loss = ConfirmedLoss {
             loss: confirmed.loss.clone(),
-            tries: self.shown_counts(confirmed, self.records.values()),
+            tries: self.shown(counts(confirmed, self.records.values())),
             example: record.name.clone(),
             others: others.filter(|other| *other != confirmed.loss).take(MAX_OTHERS).collect(),
         };
         Some((loss, *number))
     }
 
-    /// The tries of some `records`. A remembered response is no try.
-    pub(super) fn shown_counts<'a>(
-        &self,
-        suspected: &SuspectedLoss,
-        records: impl IntoIterator<Item = &'a CaseRecord>,
-    ) -> CaseTries {
-        let counts = counts(suspected, records);
+    /// All tries of one case, including a duplicate, which can be its only one.
+    pub(super) fn counts_of_case(&self, suspected: &SuspectedLoss, record: &CaseRecord) -> CaseTries {
+        self.shown(count_tries(suspected, &record.responses))
+    }
+
+    /// A remembered response is no try.
+    fn shown(&self, counts: CaseTries) -> CaseTries {
         if self.is_compared() { counts } else { CaseTries { candidate: counts.candidate, ..CaseTries::default() } }
     }
 
@@ -172,10 +173,14 @@ impl TryLedger {
     }
 }
 
+/// The tries that are evidence.
 fn counts<'a>(suspected: &SuspectedLoss, records: impl IntoIterator<Item = &'a CaseRecord>) -> CaseTries {
+    count_tries(suspected, records.into_iter().flat_map(|record| &record.responses).filter(|pair| !pair.may_be_cached))
+}
+
+fn count_tries<'a>(suspected: &SuspectedLoss, pairs: impl IntoIterator<Item = &'a ResponsePair>) -> CaseTries {
     let mut counts = CaseTries::default();
-    let fresh = records.into_iter().flat_map(|record| &record.responses).filter(|pair| !pair.may_be_cached);
-    for tried in fresh.filter_map(|pair| suspected.in_try(pair)) {
+    for tried in pairs.into_iter().filter_map(|pair| suspected.in_try(pair)) {
         counts.candidate.add(tried.candidate_passes);
         counts.stable.add(tried.stable_passes);
     }
@@ -216,6 +221,9 @@ fn lost_parts(first: &[&ResponsePair], all: &[&ResponsePair]) -> Vec<SuspectedLo
     let complete = first.iter().filter(|pair| !pair.has_new_approval());
     let of_stable = complete.flat_map(|pair| &pair.stable).flat_map(|stable| &stable.traits.parts);
     let is_lost = |part: &ResponsePart| all.iter().all(|pair| !pair.candidate.traits.parts.contains(part));
-    let lost = frequent(of_stable.filter(|part| part.is_guarded()), MIN_CASES).into_iter().filter(is_lost);
-    lost.map(|part| SuspectedLoss::new(Loss::Part(part))).collect()
+    let guarded = Vec::from_iter(of_stable.filter(|part| part.is_guarded()));
+    let mut lost = frequent(guarded.iter().copied(), MIN_CASES);
+    let common = frequent(guarded.into_iter(), first.len().div_ceil(CASES_PER_FENCE));
+    lost.retain(|part| is_lost(part) && (part.kind != PartKind::Fence || common.contains(part)));
+    lost.into_iter().map(|part| SuspectedLoss::new(Loss::Part(part))).collect()
 }

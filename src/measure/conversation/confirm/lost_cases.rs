@@ -65,7 +65,7 @@ impl TryLedger {
             name: record.name.clone(),
             finding: CaseFinding::Broken,
             required: record.is_required,
-            tries: self.shown_counts(suspected, [record]),
+            tries: self.counts_of_case(suspected, record),
             failure: Some(suspected.loss.to_string()),
         })
     }
