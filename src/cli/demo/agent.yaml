@@ -32,17 +32,12 @@ spec:
       successCondition: "result[0] >= 1"
       provider:
         conversation:
-          confirm: true # ask stable too, and repeat a case that either version misses
           protocol: openai
+          compareResponses: true # stable's responses are the expectation
           tests:
-            - description: refund time
-              turns:
-                - message: When do I get my money?
-                  assert: [{ type: icontains, value: 5 days }]
-            - description: greeting
-              turns:
-                - message: Hello
-                  assert: [{ type: not-icontains, value: refund }]
+            - turns: [{ message: When do I get my money? }]
+            - turns: [{ message: Where is my parcel? }]
+            - turns: [{ message: Can I change my address? }]
 ---
 apiVersion: omnia.altairalabs.ai/v1alpha1
 kind: RolloutAnalysis

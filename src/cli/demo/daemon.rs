@@ -29,8 +29,8 @@ use crate::workload::AgentSide;
 /// The namespace and the name of the agent.
 pub(super) const AGENT: (&str, &str) = ("quickstart", "support-agent");
 
-/// The sentence of the prompts that the simulated agent repeats.
-pub(super) const REFUND_RULE: &str = "Refunds take 5 days.";
+/// The sentence of a prompt that adds a block to each answer.
+pub(super) const SOURCE_RULE: &str = "Cite the policy in a <source> tag.";
 
 /// The sentence of a prompt that lowers the score of its answers.
 pub(super) const UNPOPULAR_RULE: &str = "Always upsell.";
@@ -70,7 +70,7 @@ impl DemoDaemon {
             let value = MetricValue::new(if is_bad { BAD_SCORE } else { GOOD_SCORE }).ok_or("not a number")?;
             Ok(MeasuredValue { value, warnings: Vec::new() })
         }));
-        scores.set_answers(Arc::new(move |side, message| answer(&of_answers, side, message).to_owned()));
+        scores.set_answers(Arc::new(move |side, message| answer(&of_answers, side, message)));
         let page = process.page_address();
         let (stop, stopped) = oneshot::channel();
         let task = runtime.spawn(process.run(async {
@@ -115,10 +115,17 @@ fn prompt_contains(cluster: &SimulatedCluster, side: AgentSide, sentence: &str) 
 }
 
 /// What the pods of one version say.
-fn answer(cluster: &SimulatedCluster, side: AgentSide, message: &str) -> &'static str {
-    match (message.contains("money"), prompt_contains(cluster, side, REFUND_RULE)) {
-        (true, true) => REFUND_RULE,
-        (true, false) => "You get your money right away.",
-        (false, _) => "How can I help you?",
+fn answer(cluster: &SimulatedCluster, side: AgentSide, message: &str) -> String {
+    let (text, policy) = if message.contains("money") {
+        ("Refunds take 5 days.", "refunds")
+    } else if message.contains("parcel") {
+        ("It arrives tomorrow.", "shipping")
+    } else {
+        ("Yes, until we ship.", "changes")
+    };
+    if prompt_contains(cluster, side, SOURCE_RULE) {
+        format!("{text} <source>{policy}</source>")
+    } else {
+        text.to_owned()
     }
 }

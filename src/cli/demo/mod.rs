@@ -13,7 +13,7 @@ mod tool;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::cli::demo::daemon::{AGENT, DemoDaemon, REFUND_RULE, UNPOPULAR_RULE};
+use crate::cli::demo::daemon::{AGENT, DemoDaemon, SOURCE_RULE, UNPOPULAR_RULE};
 use crate::cli::demo::directory::DemoDirectory;
 use crate::cli::demo::git::{create_repository, git};
 use crate::cli::demo::screen::{Screen, TIMEOUT, print};
@@ -115,12 +115,12 @@ fn run_chapters(directory: &DemoDirectory, daemon: &DemoDaemon, keep_running: bo
 }
 
 fn fail_test(directory: &DemoDirectory, screen: &mut Screen<'_>) -> Result<(), Failure> {
-    screen.title("1. A prompt loses the refund rule, and fails a test conversation")?;
-    print("  Serin runs this test from serin/agent.yaml before a candidate receives traffic:\n")?;
-    let test = AGENT_MANIFESTS.lines().skip_while(|line| !line.contains("description")).take(4);
-    screen.output(&test.map(|line| format!("{}\n", &line[line.len().min(12)..])).collect::<String>())?;
+    screen.title("1. A prompt loses a rule, and the answers lose their sources")?;
+    print("  Before a candidate receives traffic, Serin runs this test, which has no assertion:\n")?;
+    let test = AGENT_MANIFESTS.lines().skip_while(|line| !line.contains("compareResponses")).take(5);
+    screen.output(&test.map(|line| format!("{}\n", &line[line.len().min(10)..])).collect::<String>())?;
     print("")?;
-    push_edit(directory, screen, [REFUND_RULE, "Keep the customer happy."], "make the prompt friendlier")?;
+    push_edit(directory, screen, [SOURCE_RULE, "Keep the customer happy."], "make the prompt friendlier")?;
     watch_rollout(directory, screen, 1)?;
     print("\n  The candidate received no traffic. Serin recorded the answers of both versions:\n")?;
     screen.git(&["pull", "--quiet"])?;
@@ -131,7 +131,7 @@ fn fail_test(directory: &DemoDirectory, screen: &mut Screen<'_>) -> Result<(), F
 
 fn promote(directory: &DemoDirectory, screen: &mut Screen<'_>) -> Result<(), Failure> {
     screen.title("2. A harmless edit passes every step")?;
-    push_edit(directory, screen, [REFUND_RULE, &format!("{REFUND_RULE} {HARMLESS_RULE}")], "answer briefly")?;
+    push_edit(directory, screen, [SOURCE_RULE, &format!("{SOURCE_RULE} {HARMLESS_RULE}")], "answer briefly")?;
     watch_rollout(directory, screen, 2)?;
     print("\n  The edit is promoted. It is already in git, so Serin commits nothing.")
 }
@@ -161,7 +161,7 @@ fn run_until_signal(directory: &DemoDirectory, daemon: &DemoDaemon, screen: &mut
     print("  Serin keeps running. In another terminal:\n")?;
     screen.command(&["cd", &format!("{}/clone", directory.shown())])?;
     screen.command(&["git", "pull"])?;
-    print(&format!("\n  Edit prompt.yaml. The test passes as long as the prompt contains {REFUND_RULE:?}\n"))?;
+    print(&format!("\n  Edit prompt.yaml. The test passes if you keep {SOURCE_RULE:?}\n"))?;
     screen.command(&["git", "commit", "-am", "edit the prompt"])?;
     screen.command(&["git", "push"])?;
     print("\n  To roll back yourself, during the rollout or after it, revert your commit.")?;

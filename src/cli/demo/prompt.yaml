@@ -2,4 +2,4 @@ apiVersion: v1
 kind: ConfigMap
 metadata: { name: prompt, namespace: quickstart }
 data:
-  PROMPT: You answer questions about orders. Refunds take 5 days.
+  PROMPT: You help with orders. Cite the policy in a <source> tag.

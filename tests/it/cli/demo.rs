@@ -59,19 +59,19 @@ fn the_demo_reverts_two_edits_of_a_prompt_and_promotes_one() {
         shown,
         &[
             "●●●●",
-            "1. A prompt loses the refund rule",
-            "+  PROMPT: You answer questions about orders. Keep the customer happy.",
+            "1. A prompt loses a rule",
+            "compareResponses: true",
+            "+  PROMPT: You help with orders. Keep the customer happy.",
             "$ git commit --quiet -am \"make the prompt friendlier\"\n  $ git push --quiet",
             "your tool deploys",
             "2/5 analysis smoke      0%         0%",
             "by Serin: roll back quickstart/support-agent",
             "your tool deploys",
-            "candidate: You get your money right away.",
-            "stable: Refunds take 5 days.",
-            "case \"refund time\" is broken",
-            "(passed 0 of 7, stable 7 of 7)",
+            "candidate: Refunds take 5 days.\n",
+            "stable: Refunds take 5 days. <source>refunds</source>",
+            "has lost the block \"source\" (in none of 9 answers, stable in 9)",
             "Rollout-Outcome: rolled-back",
-            "+  PROMPT: You answer questions about orders. Refunds take 5 days.\n",
+            "+  PROMPT: You help with orders. Cite the policy in a <source> tag.\n",
             "2. A harmless edit",
             "4/5 analysis score     25%        25%",
             "Serin commits nothing.",
@@ -102,7 +102,7 @@ fn the_demo_reverts_two_edits_of_a_prompt_and_promotes_one() {
          You: add the support agent\n"
     );
     let prompt = git(&repository, &["show", "main:prompt.yaml"]);
-    assert!(prompt.ends_with("Refunds take 5 days. Be brief.\n"), "{prompt}");
+    assert!(prompt.ends_with("<source> tag. Be brief.\n"), "{prompt}");
     let tree = git(&repository, &["ls-tree", "-r", "--name-only", "serin/status/demo"]);
     let names: Vec<&str> = tree.lines().collect();
     let [
