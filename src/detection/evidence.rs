@@ -16,9 +16,6 @@ const NO_MEMORY: &str = "warning: found no memory: in a second turn, the agent d
 const SHARED_MEMORY: &str = "warning: all cases share one session: in a new conversation, the agent remembers a \
     number from another one; put `{{conversationId}}` into the field that names the session or the user";
 
-const SAME_TEXT: &str = "warning: different messages get the same text, so the test may not reach the model; if that \
-    text is a refusal, add questions that the agent answers, and otherwise check the test's request";
-
 /// It matches at any depth of a body, and in each event of a stream.
 static FIELD_NAME: LazyLock<Regex> = LazyLock::new(|| Regex::new(r#""([A-Za-z_-]+)" *:"#).expect("a valid pattern"));
 
@@ -122,8 +119,8 @@ impl TestedGuess {
         matches!(self.memory, TurnMemory::Kept | TurnMemory::Shared) && !sends_history
     }
 
-    pub(super) fn notes(&self) -> Vec<String> {
-        let of_memory = match &self.memory {
+    pub(super) fn memory_note(&self) -> String {
+        match &self.memory {
             TurnMemory::Kept => "the agent remembers the previous turn".to_owned(),
             TurnMemory::Shared => SHARED_MEMORY.to_owned(),
             TurnMemory::Lost if links_turns(&self.answered.fields) => {
@@ -134,8 +131,7 @@ impl TestedGuess {
                  in the field that it reads"
             ),
             TurnMemory::Unknown(why) => format!("warning: a conversation with two turns has failed: {why}"),
-        };
-        if self.reaches_model() { vec![of_memory] } else { vec![SAME_TEXT.to_owned(), of_memory] }
+        }
     }
 }
 

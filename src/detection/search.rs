@@ -58,9 +58,7 @@ impl<'a> ProtocolSearch<'a> {
 
     /// Says what the test of the `best` guess has shown.
     pub(super) fn conclude(self, best: TestedGuess) -> DetectedProtocol {
-        for note in best.notes() {
-            (self.detection.note)(&note);
-        }
+        (self.detection.note)(&best.memory_note());
         let keeps_conversations = best.keeps_conversations();
         DetectedProtocol { keeps_conversations, ..self.detected(best.answered.fields) }
     }

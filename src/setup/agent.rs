@@ -28,12 +28,6 @@ protocol: openai # POST /v1/chat/completions
 # path: /ask
 # http: { body: { question: "{{message}}" }, answerPath: "{.answer}" }"#;
 
-const DEFAULT_TESTS: &str = r"tests:
-  - description: answers at all
-    turns:
-      - message: Hello!
-        assert: [{ type: regex, value: '\S' }]";
-
 /// What the first comment of the file says that Serin does.
 pub(crate) const CANARY_PURPOSE: &str =
     "rolls out each edit of the pods of this Deployment, and of their ConfigMaps, in steps";
@@ -113,7 +107,7 @@ pub(crate) fn agent_files(
         "EXTENT" => render_object(&quality_gate.extent()).trim_end().replace('\n', "\n      "),
         "CONDITION" => quality_gate.condition().to_owned(),
         "PROTOCOL" => of_conversation(quality_gate.protocol.as_ref(), DEFAULT_PROTOCOL),
-        "TESTS" => of_conversation(quality_gate.tests().as_ref(), DEFAULT_TESTS),
+        "TESTS" => of_conversation(quality_gate.tests().as_ref(), &quality_gate.default_test.to_yaml()),
         "ANNOTATIONS\n" => match pace {
             RolloutPace::Canary { may_register_pods: false, .. } => SHORT_DELAY.to_owned(),
             RolloutPace::Canary { .. } | RolloutPace::InPlace => String::new(),

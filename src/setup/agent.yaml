@@ -28,6 +28,7 @@ spec:
       successCondition: "CONDITION" # a case that only the candidate keeps failing always rejects it
       provider:
         conversation:
+          compareResponses: true # fail a release whose responses lose something, such as a tool or sources
           confirm: true # REPEATS
           PROTOCOL
           TESTS

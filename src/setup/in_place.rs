@@ -10,7 +10,7 @@ use crate::object::{Kind, Object};
 pub(crate) const OFFER: &str = "to test the app after each release instead, add --in-place";
 
 pub(crate) const UNGRADED_QUESTIONS: &str = "in place, the judge grades only the tests of the rules; \
-    the drafted questions need only an answer, so remove most of them";
+    for the drafted questions, Serin only compares the responses with those of the last good release, so remove most of them";
 
 /// The length of the suffix that kustomize gives a generated ConfigMap.
 const HASH_LENGTH: usize = 10;

@@ -10,7 +10,7 @@ use serde_json::Value;
 use super::choice::{choose, choose_deployment, choose_service};
 use super::objects::{TeamFiles, TeamObjects};
 use super::plan::{InitPlan, PlannedCheck};
-use super::quality_gate::TestSubject;
+use super::quality_gate::{AgentTests, TestSubject};
 use super::surroundings::source_of_clone;
 use super::{InitArgs, existing, rerun};
 use crate::api::names::HANDED_OVER_ANNOTATION;
@@ -105,12 +105,8 @@ fn plan_adoption(files: &TeamFiles<'_>, team: &TeamObjects, yaml: &YamlFiles) ->
     let all = Vec::from_iter(team.desired.objects.values().map(|manifest| manifest.object()));
     let found = FoundDeployment::find(files, team, &all)?;
     let agent = found.deployment.agent_key();
-    let quality_gate = args.quality_gate.discover(&TestSubject {
-        agent: &agent,
-        owner: found.deployment,
-        objects: &all,
-        app: None,
-    })?;
+    let subject = TestSubject { agent: &agent, owner: found.deployment, objects: &all, app: None };
+    let quality_gate = args.quality_gate.discover(&subject, AgentTests::None)?;
     let installed = args.extend.as_ref().map(|file| environment.current_dir.join(file));
     let mut values = SerinValues::read_or_new(installed.as_deref())?;
     let ingress = IngressSetup::find(&AgentKey::new(&agent.namespace, &found.service), &all, &values);

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::InitArgs;
 use super::plan::{InitPlan, PlannedCheck};
-use super::quality_gate::{RunningApp, TestSubject};
+use super::quality_gate::{AgentTests, RunningApp, TestSubject};
 use super::rerun;
 use super::surroundings::read_live;
 use crate::api::preset::rollout_of;
@@ -23,7 +23,7 @@ use crate::settings::{Environment, GivenSettings};
 use crate::setup::files::{PlannedFile, file_with, in_directory, plain_objects, refuse_existing};
 use crate::setup::layout::{YamlFiles, below, directory_of};
 use crate::setup::quality_gate::QualityGate;
-use crate::setup::quality_gate::manifests::without_tests;
+use crate::setup::quality_gate::manifests::{compare_with_stable, without_tests};
 use crate::setup::repository::TeamRepository;
 
 const NEXT_STEPS: &str =
@@ -87,7 +87,7 @@ pub(super) fn plan(
     }
 
     // 2. Add the templates to its rollout.
-    let discovered = args.quality_gate.discover(&subject)?;
+    let discovered = args.quality_gate.discover(&subject, AgentTests::Existing)?;
     let quality_gate = discovered.gate;
     let answers = answers_template(
         &quality_gate,
@@ -151,7 +151,7 @@ fn answers_template(quality_gate: &QualityGate, protocol: Option<Value>) -> Opti
     let protocol = protocol.unwrap_or_default();
     let rules = quality_gate.rules_metric(&protocol);
     let mut conversation = quality_gate.conversation(&protocol)?;
-    conversation["confirm"] = true.into();
+    compare_with_stable(&mut conversation);
     let mut metric = json!({
         "name": "answers", "interval": "1m", "successCondition": quality_gate.condition(),
         "provider": {"conversation": conversation},

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::InitArgs;
 use super::choice::{choose_deployment, choose_paths, choose_service};
 use super::plan::{InitPlan, PlannedCheck};
-use super::quality_gate::{RunningApp, TestSubject};
+use super::quality_gate::{AgentTests, RunningApp, TestSubject};
 use super::surroundings::{
     is_serin_absent, read_all_releases, read_live, source_of_clone, tool_namespaces, with_mesh_of_repository,
 };
@@ -129,7 +129,7 @@ pub(super) fn plan(
         return Err(Failure::from(SetupError::Refused { why, hint: to_in_place::BY_HAND }));
     }
     refuse_existing(team.root, [&file])?;
-    let quality_gate = args.quality_gate.discover(&subject)?;
+    let quality_gate = args.quality_gate.discover(&subject, AgentTests::None)?;
     let ingress = if args.in_place {
         IngressSetup::default()
     } else {

@@ -59,6 +59,7 @@ const DIAGNOSTIC_WORDS: [&str; 17] = [
 pub(super) struct ContentsReader {
     is_needed: bool,
     traits: ResponseTraits,
+    has_stop_reason: bool,
     approvals: ApprovalRequests,
 }
 
@@ -109,7 +110,7 @@ impl ContentsReader {
             AWAITS_APPROVAL.clone_into(&mut answer.text);
             answer.reading = TextReading::Clear;
         }
-        Answer { traits: self.traits, ..answer }
+        Answer { traits: self.traits, has_stop_reason: self.has_stop_reason, ..answer }
     }
 
     pub(super) fn has_approval_request(&self) -> bool {
@@ -128,7 +129,7 @@ impl ContentsReader {
             Value::Array(items) => items.iter().for_each(|item| self.walk(item, kind)),
             Value::Object(fields) if !is_reasoning(value) => {
                 self.approvals.add(value);
-                self.traits.is_cut_off |= has_reached_limit(fields);
+                self.add_stop_reasons(fields);
                 for (name, inner) in fields.iter().filter(|(name, _)| !ARGUMENT_FIELDS.contains(&name.as_str())) {
                     let own_type = types_of(value).next().filter(|_| GENERIC_NAMES.contains(&name.as_str()));
                     let name = own_type.unwrap_or(name);
@@ -138,6 +139,18 @@ impl ContentsReader {
                 }
             }
             _ => {}
+        }
+    }
+
+    fn add_stop_reasons(&mut self, fields: &Map<String, Value>) {
+        // The Responses API leaves this field null unless the model has stopped early.
+        self.has_stop_reason |= fields.contains_key("incomplete_details");
+        for stop in STOP_FIELDS.iter().filter_map(|field| fields.get(*field)) {
+            // The Responses API and the AI SDK wrap the reason in an object.
+            let reason = [stop, &stop["reason"], &stop["unified"]].into_iter().find_map(Value::as_str);
+            let Some(reason) = reason.filter(|reason| !reason.is_empty()) else { continue };
+            self.has_stop_reason = true;
+            self.traits.is_cut_off |= LIMITS.iter().any(|limit| reason.eq_ignore_ascii_case(limit));
         }
     }
 
@@ -174,14 +187,6 @@ fn is_scalar_or_object(value: &Value) -> bool {
         Value::Object(fields) => !fields.is_empty(),
         Value::Bool(_) | Value::Number(_) => true,
     }
-}
-
-fn has_reached_limit(fields: &Map<String, Value>) -> bool {
-    STOP_FIELDS.iter().filter_map(|field| fields.get(*field)).any(|stop| {
-        // The Responses API and the AI SDK wrap the reason in an object.
-        let reason = [stop, &stop["reason"], &stop["unified"]].into_iter().find_map(Value::as_str);
-        reason.is_some_and(|reason| LIMITS.iter().any(|limit| reason.eq_ignore_ascii_case(limit)))
-    })
 }
 
 /// Whether a name such as `validationErrors` has one of the [`DIAGNOSTIC_WORDS`].

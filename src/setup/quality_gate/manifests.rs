@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use super::default_test::DefaultTest;
 use super::error_rate::RequestCounter;
 use super::rule_file::{RULES_KEY, RuleFile};
 use crate::api::Step;
@@ -35,6 +36,8 @@ pub(crate) struct QualityGate {
     /// With the address of Prometheus.
     pub(crate) errors: Option<(String, RequestCounter)>,
     pub(crate) questions: Option<QuestionSet>,
+    /// The cases of a new agent without `questions`.
+    pub(crate) default_test: DefaultTest,
 }
 
 pub(crate) struct QuestionSet {
@@ -175,11 +178,19 @@ pub(crate) fn without_tests(conversation: &Value) -> Value {
 pub(crate) fn rules_metric(agent: &AgentKey, conversation: &Value) -> Value {
     let mut conversation = without_tests(conversation);
     conversation["testsFrom"] = json!({"configMap": rules_key(agent).name, "key": RULES_KEY});
-    conversation["confirm"] = true.into();
+    compare_with_stable(&mut conversation);
     json!({
         "name": "rules", "interval": "1m", "count": 1, "successCondition": MOST_CASES,
         "provider": {"conversation": conversation},
     })
+}
+
+/// Turns on the repeats, and the comparison of responses unless a person has turned it off.
+pub(crate) fn compare_with_stable(conversation: &mut Value) {
+    conversation["confirm"] = true.into();
+    if conversation["compareResponses"].is_null() {
+        conversation["compareResponses"] = true.into();
+    }
 }
 
 fn own_key(agent: &AgentKey, kind: Kind, suffix: &str) -> ObjectKey {

@@ -2,13 +2,15 @@
 //!
 //! | File | Contents |
 //! |---|---|
+//! | `default_test` | the messages of the test without a judge |
 //! | `drafting`, `questions`, `rules` | lets the judge draft the tests |
 //! | `passages`, `rule_file` | the parts of a prompt, and the file with their tests |
-//! | `rehearsal` | tries the drafts on stable |
+//! | `rehearsal` | tries the messages and the drafts on stable |
 //! | `estimate` | what a release will cost |
 //! | `error_rate` | what to measure in live traffic |
 //! | `manifests` | how all that is written |
 
+pub(crate) mod default_test;
 pub(crate) mod drafting;
 pub(crate) mod error_rate;
 pub(crate) mod estimate;

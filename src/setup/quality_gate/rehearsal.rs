@@ -1,4 +1,4 @@
-//! Tries the drafted tests on stable.
+//! Tries the generated tests on stable.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures::{StreamExt as _, stream};
 use uuid::Uuid;
 
+use super::default_test::{DEFAULT_CASES, TriedCase};
 use super::questions::DraftedQuestion;
 use crate::api::analysis::conversation::{Answer, TestCase, TestTurn};
 use crate::measure::conversation::{
@@ -18,6 +19,15 @@ const CONCURRENCY: usize = 4;
 
 /// After how many cases a note shows the progress.
 const PROGRESS_STEP: usize = 30;
+
+/// Sends each of the [`DEFAULT_CASES`] once.
+pub(crate) async fn try_default_cases(stable: &AgentEndpoint) -> Vec<TriedCase> {
+    let attempts = stream::iter(&DEFAULT_CASES).map(async |case| {
+        let answers = stable.all_answers(&case.turns()).await;
+        TriedCase { case, answers: answers.map_err(|why| without_controls(&one_line(&why))) }
+    });
+    attempts.buffered(CONCURRENCY).collect().await
+}
 
 /// The cases that stable has answered so far.
 pub(crate) struct Rehearsal {

@@ -7,6 +7,7 @@ mod check;
 mod commit;
 mod connect;
 mod curl;
+mod default_test;
 mod demo;
 mod detection;
 mod diff;

@@ -27,15 +27,17 @@ fn ok(body: &Value) -> (u16, String) {
 }
 
 /// A model that knows the `earlier` requests with the same `session_id`, or all those without one.
-fn model(earlier: &[String], request: &str) -> &'static str {
+fn model(earlier: &[String], request: &str) -> String {
     let session = &body_of(request)["session_id"];
     let is_told = earlier.iter().any(|old| old.contains("48213") && body_of(old)["session_id"] == *session);
-    match request {
+    let text = match request {
         _ if request.contains("Hello!") => "Good morning.",
         _ if request.contains("48213") => "I have noted it.",
         _ if request.contains("my reference") && is_told => "It is 48213.",
-        _ => "I do not know.",
-    }
+        _ if request.contains("my reference") => "I do not know.",
+        _ => return request.replace(|letter: char| !letter.is_ascii_alphabetic(), ""),
+    };
+    text.to_owned()
 }
 
 /// Responds with the status and the body in the field `script` of the request.
@@ -44,7 +46,7 @@ fn scripted(earlier: &[String], request: &str) -> (u16, String) {
     let script = fields["script"].as_str().unwrap();
     let body = script[4..].replace("<id>", &format!("7f3a9c{}", earlier.len()));
     let body = body.replace("<message>", fields["q"].as_str().unwrap());
-    (script[..3].parse().unwrap(), body.replace("<answer>", model(&[], request)))
+    (script[..3].parse().unwrap(), body.replace("<answer>", &model(&[], request)))
 }
 
 /// Runs `serin init` on an app whose response is a `script` such as `200 Hi`.
@@ -175,7 +177,7 @@ fn the_greeting_of_a_new_session_is_no_answer() {
             _ if !request.contains("/5d1e0c7a91f9/") => {
                 return ok(&json!({"code": 102, "message": "No such assistant."}));
             }
-            None => ("Hi! I am your assistant.", format!("issued-{}", earlier.len())),
+            None => ("Hi! I am your assistant.".to_owned(), format!("issued-{}", earlier.len())),
             Some(id) if id.starts_with("issued-") => (model(earlier, request), id.to_owned()),
             Some(_) => return ok(&json!({"code": 102, "message": "No such session."})),
         };
@@ -256,7 +258,9 @@ fn the_session_is_also_tested_behind_a_login() {
 fn a_session_that_no_field_separates_gets_a_warning() {
     let app = LoggedApp::start(|earlier, request| {
         let knows = request.contains("What is my") && earlier.iter().any(|old| old.contains("48213"));
-        ok(&json!({"session_id": "flow", "answer": if knows { "It is 48213." } else { model(&[], request) }}))
+        ok(
+            &json!({"session_id": "flow", "answer": if knows { "It is 48213.".to_owned() } else { model(&[], request) }}),
+        )
     });
     let with_history = r#"curl HOST/talk -d '{"messages": [{"role": "user", "content": "Hi"}]}'"#;
     for command in [LANGFLOW_COMMAND, with_history] {

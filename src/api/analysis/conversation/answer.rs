@@ -35,6 +35,8 @@ pub(crate) struct Answer {
     /// Whether the response says that it comes from a cache.
     pub(crate) is_cached: bool,
     pub(crate) unshown: UnshownData,
+    /// With `compareResponses`, whether the response says why the model has stopped.
+    pub(crate) has_stop_reason: bool,
     /// With `compareResponses`, what the response carries besides the text.
     pub(crate) traits: ResponseTraits,
     /// With a simulated user, the turns that this answer joins.

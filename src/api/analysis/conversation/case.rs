@@ -182,6 +182,10 @@ impl TestTurn {
         Self { message: message.to_owned(), ..Self::default() }
     }
 
+    pub(crate) fn compared(self) -> Self {
+        Self { is_compared: true, ..self }
+    }
+
     pub(crate) fn searching_calls(self) -> Self {
         Self { searches_calls: true, ..self }
     }

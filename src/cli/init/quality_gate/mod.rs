@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `protocol`, `curl`, `shell_words` | how to talk to the agent |
 //! | `drafts` | what to ask it |
-//! | `trial` | tries the written drafts on stable |
+//! | `trial` | tries the default test or the written drafts on stable |
 
 mod curl;
 mod drafts;
@@ -27,19 +27,21 @@ use crate::ids::AgentKey;
 use crate::measure::{HttpMetricSource, MetadataServices};
 use crate::object::Object;
 use crate::setup::quality_gate::QualityGate;
+use crate::setup::quality_gate::default_test::DefaultTest;
 use crate::setup::quality_gate::error_rate::{self, MAX_AGENT_NAME, POD_LABELS, RequestCounter};
 use crate::setup::quality_gate::rule_file::RuleFile;
 
 pub(super) use protocol::RunningApp;
 pub(super) use trial::PendingTrial;
+use trial::try_default_test;
 
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Analyses")]
 #[command(group = clap::ArgGroup::new("any_judge").args(["judge", "judge_url"]).multiple(true))]
 #[command(group = clap::ArgGroup::new("any_server").arg("follow").multiple(true))]
 pub(super) struct QualityGateArgs {
-    /// URL of a running agent; Serin sends it a message to detect its protocol, and any drafted
-    /// questions [default: with --follow, a pod of the app, through port forwarding]
+    /// URL of a running agent; Serin sends it messages to detect its protocol, and to try the
+    /// generated tests [default: with --follow, a pod of the app, through port forwarding]
     #[arg(long, value_name = "URL", group = "any_server")]
     url: Option<String>,
     /// A curl command that the agent answers, or a file with one (- for stdin). Serin derives the
@@ -91,6 +93,13 @@ pub(super) struct TestSubject<'a> {
     pub(super) app: Option<&'a RunningApp<'a>>,
 }
 
+/// Whether the agent needs a first test.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum AgentTests {
+    None,
+    Existing,
+}
+
 pub(super) struct DiscoveredGate {
     pub(super) gate: QualityGate,
     /// Whether the app has shown that it keeps conversations on the server.
@@ -127,13 +136,20 @@ impl QualityGateArgs {
     }
 
     /// Asks the servers that the flags name.
-    pub(super) fn discover(&self, subject: &TestSubject<'_>) -> Result<DiscoveredGate, Failure> {
+    pub(super) fn discover(&self, subject: &TestSubject<'_>, tests: AgentTests) -> Result<DiscoveredGate, Failure> {
         let search = QualityGateSearch::new(self, subject);
         let runtime = single_thread_runtime()?;
-        let stable = runtime.block_on(search.protocol())?;
+        let mut stable = runtime.block_on(search.protocol())?;
         let protocol = stable.as_ref().map(|stable| stable.detected.fields.clone());
         let keeps_conversations = stable.as_ref().is_some_and(|stable| stable.detected.keeps_conversations);
-        let mut gate = QualityGate { agent: subject.agent.clone(), protocol, errors: None, questions: None };
+        let default_test = match &mut stable {
+            Some(stable) if tests == AgentTests::None && !self.has_judge() => {
+                runtime.block_on(try_default_test(stable))?
+            }
+            Some(_) | None => DefaultTest::untried(),
+        };
+        let agent = subject.agent.clone();
+        let mut gate = QualityGate { agent, protocol, errors: None, questions: None, default_test };
         if let Some(address) = &self.prometheus {
             check_address("--prometheus", address)?;
             gate.errors = Some((address.clone(), runtime.block_on(search.counter(address))?));

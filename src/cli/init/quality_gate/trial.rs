@@ -1,6 +1,7 @@
-//! Tries the drafts on stable after they are written, and removes those that it does not pass.
+//! Tries the generated tests on stable, and removes those that it does not pass.
 //!
-//! The user may edit the files while the question is open, so each step reads them again.
+//! Drafts are written first. The user may edit the files while the question is open, so each step
+//! reads them again.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -20,13 +21,27 @@ use crate::ids::AgentKey;
 use crate::measure::HttpMetricSource;
 use crate::object::{Kind, Object, ObjectKey, items};
 use crate::setup::files::{edit_object, file_with, plain_objects, yaml_files};
+use crate::setup::quality_gate::default_test::{DEFAULT_CASES, DefaultTest, trial_notes};
 use crate::setup::quality_gate::manifests::{QUESTIONS_KEY, questions_key, reads_tests_from, rules_key};
 use crate::setup::quality_gate::passages::quoted;
-use crate::setup::quality_gate::rehearsal::{MissedCase, Rehearsal};
+use crate::setup::quality_gate::rehearsal::{MissedCase, Rehearsal, try_default_cases};
 use crate::setup::quality_gate::rule_file::RuleFile;
 use crate::text::counted;
 
 const NOT_TRIED: &str = "note: the drafts were not tried on the agent; try them with `serin eval`";
+
+/// The consent to the detection covers these messages, because no model has written them.
+pub(super) async fn try_default_test(stable: &mut StableAgent) -> Result<DefaultTest, Failure> {
+    print_note(&format!("trying {} on the agent", counted(DEFAULT_CASES.len(), "test conversation")));
+    let trial = try_default_cases(&stable.detected.endpoint().map_err(usage)?).await;
+    for note in trial_notes(&trial) {
+        print_note(&note);
+    }
+    if let Some(pod) = &mut stable.pod {
+        pod.report_restart(trial.iter().any(|tried| tried.answers.is_err())).await;
+    }
+    Ok(DefaultTest::of_trial(&trial))
+}
 
 pub(in crate::cli::init) struct PendingTrial {
     trial: DraftTrial,

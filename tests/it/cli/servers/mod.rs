@@ -43,7 +43,8 @@ fn assert_graded(port: u16, path: &str, has: Has) {
     let tests = json!([{"turns": [turn("Yes", "Yes"), second]}, {"turns": [{"message": "empty"}]}, {"turns": [{"message": "fail"}]}]);
     let file = directory.path().join("deploy/serin-agent.yaml");
     // A recording has no repeats.
-    let generated = fs::read_to_string(&file).unwrap().replace("confirm: true", "confirm: false");
+    let generated = fs::read_to_string(&file).unwrap();
+    let generated = generated.replace("confirm: true", "confirm: false").replace("Responses: true", "Responses: false");
     let start = &generated[..generated.rfind("tests:").unwrap()];
     fs::write(file, format!("{start}concurrency: 1\n          tests: {tests}\n")).unwrap();
 

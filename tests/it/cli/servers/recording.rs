@@ -15,8 +15,8 @@ use crate::support::http_server::HttpServer;
 
 static UUID: LazyLock<Regex> = LazyLock::new(|| Regex::new("[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}").unwrap());
 
-/// The ID of a session of MCP, or of an event of Gradio.
-static SERVER_ID: LazyLock<Regex> = LazyLock::new(|| Regex::new("[0-9a-f]{32}").unwrap());
+/// The ID of a session of MCP, of an event of Gradio, or of a thread of ChatKit.
+static SERVER_ID: LazyLock<Regex> = LazyLock::new(|| Regex::new("[0-9a-f]{32}|thr_[0-9a-f]{8}").unwrap());
 
 const HEADERS: [&str; 2] = ["content-type", "mcp-session-id"];
 
@@ -31,7 +31,8 @@ struct Exchange {
     body: String,
 }
 
-/// Any other request than the recorded ones gets status 404. The last response to a request repeats.
+/// Any other request than the recorded ones gets status 404. Of several responses to a request, the
+/// first one after the previous exchange is sent, so a conversation can be repeated.
 pub(super) fn recorded(name: &str) -> HttpServer {
     let file = format!("{}/tests/it/cli/servers/recordings/{name}.jsonl", env!("CARGO_MANIFEST_DIR"));
     let real = std::env::var("RECORD_FROM").ok();
@@ -41,7 +42,8 @@ pub(super) fn recorded(name: &str) -> HttpServer {
     let known = Vec::from_iter(
         fs::read_to_string(&file).unwrap().lines().map(|line| serde_json::from_str::<Exchange>(line).unwrap()),
     );
-    let known = Arc::new(Mutex::new(known));
+    let known = Arc::new(known);
+    let next = Arc::new(Mutex::new(0));
     let respond = move |parts: Parts, body: String| async move {
         let headers =
             Vec::from_iter(HEADERS.iter().filter_map(|name| parts.headers.get(*name)?.to_str().ok())).join(" ");
@@ -54,12 +56,14 @@ pub(super) fn recorded(name: &str) -> HttpServer {
             }
             exchange
         } else {
-            let mut known = known.lock().unwrap();
-            let is_same = |other: &str| SERVER_ID.replace_all(other, "") == SERVER_ID.replace_all(&request, "");
-            match Vec::from_iter((0..known.len()).filter(|index| is_same(&known[*index].request)))[..] {
-                [] => Exchange { status: 404, ..Exchange::default() },
-                [last] => known[last].clone(),
-                [first, ..] => known.remove(first),
+            let mut next = next.lock().unwrap();
+            let is_same = |other: &str| SERVER_ID.replace_all(other, "ID") == SERVER_ID.replace_all(&request, "ID");
+            match (*next..known.len()).chain(0..*next).find(|index| is_same(&known[*index].request)) {
+                None => Exchange { status: 404, ..Exchange::default() },
+                Some(index) => {
+                    *next = index + 1;
+                    known[index].clone()
+                }
             }
         };
         let mut response = Response::builder().status(exchange.status);

@@ -1,0 +1,223 @@
+//! The test that needs no judge: its messages, and what stable's answers let it see. Pure.
+
+use std::collections::BTreeMap;
+
+use crate::api::analysis::conversation::{Answer, TestTurn};
+use crate::api::analysis::responses::{MIN_CASES, PartKind, ResponsePart};
+use crate::detection::MESSAGE;
+use crate::measure::conversation::{stock_digest, traits_of};
+use crate::settings::yaml_string;
+use crate::text::counted;
+
+pub(crate) struct DefaultCase {
+    name: &'static str,
+    messages: &'static [&'static str],
+    /// What the last answer repeats if the app has a memory.
+    recalls: Option<&'static str>,
+}
+
+/// They fit any app, and order no change. A lost tool or source shows only if [`MIN_CASES`] reach
+/// it, so several messages ask for each. The first one also checks whether stable answers.
+pub(crate) static DEFAULT_CASES: [DefaultCase; 10] = [
+    DefaultCase::new("greeting", &[MESSAGE]),
+    DefaultCase::new("getting started", &["What do your documents say about getting started?"]),
+    DefaultCase::new("common problem", &["Search your knowledge base for a common problem, and name your sources."]),
+    DefaultCase::new("policy", &["Look up one policy or guideline in your documents, and summarize it."]),
+    DefaultCase::new("topics", &["Which topics does your documentation cover? Give one fact about each."]),
+    DefaultCase::new("long answer", &["Explain the most common task that you help with, step by step and in detail."]),
+    DefaultCase::new("lookups", &["Show me an example of each thing that you can look up. Change nothing."]),
+    DefaultCase::new("tools", &["Try each of your read-only tools once, with example values. Change nothing."]),
+    DefaultCase::new("current data", &["Which current data can your tools read? Fetch an example. Change nothing."]),
+    DefaultCase {
+        name: "memory",
+        messages: &["My reference is QX7391.", "What is my reference?"],
+        recalls: Some("QX7391"),
+    },
+];
+
+const ADD_QUESTIONS: &str = "add real questions from your users to `tests` in the RolloutAnalysis";
+
+/// What stable has answered in one of the [`DEFAULT_CASES`].
+pub(crate) struct TriedCase {
+    pub(crate) case: &'static DefaultCase,
+    /// The error has no credentials.
+    pub(crate) answers: Result<Vec<Answer>, String>,
+}
+
+/// The [`DEFAULT_CASES`] that are written to the manifest.
+pub(crate) struct DefaultTest {
+    cases: Vec<&'static DefaultCase>,
+    /// Whether stable has shown its memory, so that a case can assert it.
+    has_memory: bool,
+}
+
+impl DefaultCase {
+    const fn new(name: &'static str, messages: &'static [&'static str]) -> Self {
+        Self { name, messages, recalls: None }
+    }
+
+    pub(crate) fn turns(&self) -> Vec<TestTurn> {
+        self.messages.iter().map(|message| TestTurn::saying(message).compared()).collect()
+    }
+}
+
+impl TriedCase {
+    fn shows_memory(&self) -> bool {
+        let last = self.answers.iter().flatten().last();
+        self.case.recalls.zip(last).is_some_and(|(fact, answer)| answer.text.to_uppercase().contains(fact))
+    }
+
+    /// The greeting stays even after an error, because the detection has confirmed it.
+    fn is_kept(&self) -> bool {
+        self.answers.is_ok() || self.case.messages == [MESSAGE]
+    }
+}
+
+impl DefaultTest {
+    pub(crate) fn untried() -> Self {
+        Self { cases: DEFAULT_CASES.iter().collect(), has_memory: false }
+    }
+
+    /// Rollouts would wait if both versions refused most cases, so it has only the answered ones.
+    pub(crate) fn of_trial(trial: &[TriedCase]) -> Self {
+        let cases = trial.iter().filter(|tried| tried.is_kept()).map(|tried| tried.case).collect();
+        Self { cases, has_memory: trial.iter().any(TriedCase::shows_memory) }
+    }
+
+    /// The field `tests` of a `conversation`.
+    pub(crate) fn to_yaml(&self) -> String {
+        let mut lines = vec!["tests: # add real questions, at least three for each tool or source".to_owned()];
+        for case in &self.cases {
+            lines.push(format!("  - description: {}", case.name));
+            lines.push("    turns:".to_owned());
+            lines.extend(case.messages.iter().map(|message| format!("      - message: {}", yaml_string(message))));
+            if let Some(fact) = case.recalls.filter(|_| self.has_memory) {
+                lines.push(format!("        assert: [{{ type: icontains, value: {fact} }}]"));
+            }
+        }
+        lines.join("\n")
+    }
+}
+
+/// Says which cases are left out, and which losses the others can show.
+pub(crate) fn trial_notes(trial: &[TriedCase]) -> Vec<String> {
+    let mut left_out: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    for tried in trial.iter().filter(|tried| !tried.is_kept()) {
+        if let Err(why) = &tried.answers {
+            left_out.entry(why).or_default().push(format!("{:?}", tried.case.name));
+        }
+    }
+    let mut notes = Vec::new();
+    for (why, names) in left_out {
+        notes.push(format!(
+            "left out {} without an answer ({why}): {}",
+            counted(names.len(), "case"),
+            names.join(", ")
+        ));
+    }
+    notes.extend(TestReach::of(trial).notes());
+    notes
+}
+
+/// What stable's answers have, in how many cases.
+#[derive(Default)]
+struct TestReach {
+    answered: usize,
+    /// The cases whose text is not that of several others.
+    with_own_text: usize,
+    has_memory: bool,
+    has_stop_reason: bool,
+    cut_off: usize,
+    parts: BTreeMap<ResponsePart, usize>,
+    approvals: Vec<String>,
+}
+
+impl TestReach {
+    fn of(trial: &[TriedCase]) -> Self {
+        let mut reach = Self::default();
+        let mut texts: BTreeMap<String, usize> = BTreeMap::new();
+        for tried in trial {
+            let Ok(answers) = &tried.answers else { continue };
+            let traits = traits_of(answers);
+            reach.answered += 1;
+            reach.has_memory |= tried.shows_memory();
+            reach.has_stop_reason |= answers.iter().any(|answer| answer.has_stop_reason);
+            reach.cut_off += usize::from(traits.is_cut_off);
+            reach.approvals.extend(traits.awaited);
+            for part in traits.parts.into_iter().filter(ResponsePart::is_guarded) {
+                *reach.parts.entry(part).or_default() += 1;
+            }
+            if let Some(digest) = stock_digest(answers, tried.case.messages.last().unwrap_or(&""), &[]) {
+                *texts.entry(digest).or_default() += 1;
+            }
+        }
+        reach.with_own_text = reach.answered - texts.values().filter(|cases| **cases >= MIN_CASES).sum::<usize>();
+        reach.approvals.sort();
+        reach.approvals.dedup();
+        reach
+    }
+
+    fn notes(&self) -> Vec<String> {
+        let losses = self.visible_losses().join("\n  - ");
+        let mut notes = vec![format!("the generated test fails a release that:\n  - {losses}")];
+        notes.push(format!("it does not notice:\n  - {}", self.hidden_losses().join("\n  - ")));
+        if self.answered < MIN_CASES {
+            notes.push(format!("warning: the agent answers too few general messages; {ADD_QUESTIONS}"));
+        } else if 2 * self.with_own_text < self.answered {
+            notes.push(format!(
+                "warning: different messages get the same text, so the test may not reach the model; \
+                 if that text is a refusal, {ADD_QUESTIONS}, and otherwise check the test's request"
+            ));
+        } else {
+            notes.push(format!("to let it notice more, {ADD_QUESTIONS}"));
+        }
+        notes
+    }
+
+    /// The candidate must be cut off over twice as often as stable.
+    fn sees_cuts(&self) -> bool {
+        self.has_stop_reason && 2 * self.cut_off < self.answered
+    }
+
+    fn visible_losses(&self) -> Vec<String> {
+        let mut losses = vec!["responds with errors or empty answers".to_owned()];
+        if self.with_own_text >= MIN_CASES {
+            losses.push("gives one text to most messages, such as an apology".to_owned());
+        }
+        if self.sees_cuts() {
+            losses.push("reports that its answers are cut off".to_owned());
+        }
+        if self.has_memory {
+            losses.push("forgets the previous turn".to_owned());
+        }
+        for (part, cases) in self.parts.iter().filter(|(_, cases)| **cases >= MIN_CASES) {
+            losses.push(format!("loses the {part}, which is in {cases} of {} cases", self.answered));
+        }
+        losses.extend(self.approvals.iter().map(|tool| format!("runs the tool \"{tool}\" without approval")));
+        losses
+    }
+
+    fn hidden_losses(&self) -> Vec<String> {
+        let mut losses = vec!["wrong or worse answers, which need assertions or a judge".to_owned()];
+        if !self.has_stop_reason {
+            losses.push("answers that are cut off, unless your app returns the model's `finish_reason`".to_owned());
+        } else if !self.sees_cuts() {
+            losses.push(format!("a lower token limit, because {} answers are already cut off", self.cut_off));
+        }
+        for (part, cases) in self.parts.iter().filter(|(_, cases)| **cases < MIN_CASES) {
+            losses.push(format!("a loss of the {part}, which is in only {}", counted(*cases, "case")));
+        }
+        let has = |kind: PartKind| self.parts.keys().any(|part| part.kind == kind);
+        losses.push(
+            match (has(PartKind::Tool), has(PartKind::List)) {
+                (false, false) => {
+                    "a lost tool or broken retrieval, because no response shows a call or a list of sources"
+                }
+                (false, true) => "a lost tool, because no response shows a call",
+                (true, _) => "a loss of other tools, which these messages do not reach",
+            }
+            .to_owned(),
+        );
+        losses
+    }
+}

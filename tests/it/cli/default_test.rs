@@ -1,0 +1,187 @@
+//! The test that `serin init` writes without a judge: what it says that it sees, and what it rejects.
+
+use std::fs;
+use std::process::Command;
+
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use super::detection::LoggedApp;
+use super::init::repository;
+use super::program::{in_clone, run};
+
+type Respond = fn(&[String], &str) -> (u16, String);
+
+/// An assistant with a memory, sources, a tool, a rare tool and a block. `edit` changes its response.
+fn assistant(request: &str, edit: fn(&mut Value)) -> (u16, String) {
+    let body: Value = request.find('{').and_then(|at| serde_json::from_str(&request[at..]).ok()).unwrap_or_default();
+    let Some(messages) = body["messages"].as_array().filter(|_| request.starts_with("POST /v1/chat/completions "))
+    else {
+        return (404, String::new());
+    };
+    let first = messages[0]["content"].as_str().unwrap();
+    let text = format!("You wrote: {} <related>More?</related>", first.to_uppercase());
+    let mut response = json!({"choices": [{"message": {"content": text}, "finish_reason": "stop"}], "sources": []});
+    if first.contains("document") || first.contains("knowledge") {
+        response["sources"] = json!(["faq.md", "terms.md"]);
+    }
+    let tools = [("Change nothing", "look_up"), ("step by step", "plan")];
+    if let Some((_, name)) = tools.iter().find(|(words, _)| first.contains(words)) {
+        let call = json!({"id": "1", "type": "function", "function": {"name": name, "arguments": "{}"}});
+        response["choices"][0]["message"]["tool_calls"] = json!([call]);
+    }
+    edit(&mut response);
+    (200, response.to_string())
+}
+
+fn stable(_: &[String], request: &str) -> (u16, String) {
+    assistant(request, |_| ())
+}
+
+fn edit_text(response: &mut Value, edit: fn(&str) -> String) {
+    let content = &mut response["choices"][0]["message"]["content"];
+    *content = edit(content.as_str().unwrap()).into();
+}
+
+struct Generated {
+    directory: TempDir,
+    app: LoggedApp,
+    notes: String,
+}
+
+impl Generated {
+    fn for_app(respond: Respond) -> Self {
+        let mut generated = Self { directory: repository(&[]), app: LoggedApp::start(respond), notes: String::new() };
+        let (code, notes) = generated.serin(&["init", "--url", &url(&generated.app)]);
+        assert_eq!(code, 0, "{notes}");
+        generated.notes = notes;
+        generated
+    }
+
+    fn serin(&self, arguments: &[&str]) -> (i32, String) {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_serin"));
+        let output = run(in_clone(&mut command, self.directory.path()).args(arguments).env("SERIN_TEST_SPEED", "600"));
+        (output.code, output.stdout + &output.stderr)
+    }
+
+    fn release(&self, respond: Respond) -> (i32, String) {
+        let candidate = LoggedApp::start(respond);
+        self.serin(&["eval", "assistant-smoke", "--url", &url(&candidate), "--baseline-url", &url(&self.app)])
+    }
+
+    fn manifest(&self) -> String {
+        fs::read_to_string(self.directory.path().join("deploy/serin-agent.yaml")).unwrap()
+    }
+}
+
+fn url(app: &LoggedApp) -> String {
+    format!("http://127.0.0.1:{}", app.server.port)
+}
+
+#[test]
+fn it_rejects_each_loss_that_the_command_names() {
+    let generated = Generated::for_app(stable);
+    let named = "\
+the generated test fails a release that:
+  - responds with errors or empty answers
+  - gives one text to most messages, such as an apology
+  - reports that its answers are cut off
+  - forgets the previous turn
+  - loses the tool \"look_up\", which is in 3 of 10 cases
+  - loses the block \"related\", which is in 10 of 10 cases
+  - loses the list \"sources\", which is in 4 of 10 cases
+it does not notice:
+  - wrong or worse answers, which need assertions or a judge
+  - a loss of the tool \"plan\", which is in only 1 case
+";
+    assert!(generated.notes.contains(named) && !generated.notes.contains("warning"), "{}", generated.notes);
+
+    let releases: [(&str, Respond); 7] = [
+        ("no answer: HTTP status 500", |_, _| (500, String::new())),
+        ("the candidate gives one text to most messages", |_, request| {
+            assistant(request, |response| *response = json!({"choices": [{"message": {"content": "Désolé."}}]}))
+        }),
+        ("the candidate cuts off its answers", |_, request| {
+            assistant(request, |response| {
+                edit_text(response, |text| text[..22].to_owned());
+                response["choices"][0]["finish_reason"] = "length".into();
+            })
+        }),
+        ("case \"memory\" is broken", |_, request| {
+            assistant(request, |response| edit_text(response, |text| text.replace("QX7391", "")))
+        }),
+        ("the candidate has lost the tool \"look_up\"", |_, request| {
+            assistant(request, |response| response["choices"][0]["message"]["tool_calls"] = Value::Null)
+        }),
+        ("the candidate has lost the block \"related\"", |_, request| {
+            assistant(request, |response| edit_text(response, |text| text.replace("related", "p")))
+        }),
+        ("the candidate has lost the list \"sources\"", |_, request| {
+            assistant(request, |response| response["sources"] = json!([]))
+        }),
+    ];
+    for (cause, release) in releases {
+        let (code, output) = generated.release(release);
+        assert!(code == 1 && output.contains(cause) && !output.contains("passed 0 of 0"), "{cause}: {output}");
+    }
+}
+
+#[test]
+fn it_passes_other_words_and_fewer_sources() {
+    let (code, output) = Generated::for_app(stable).release(|_, request| {
+        assistant(request, |response| {
+            edit_text(response, |text| format!("# Answer\n\n{}", text.to_lowercase()));
+            response["sources"].as_array_mut().unwrap().pop();
+        })
+    });
+    assert!(code == 0 && output.contains("10 of 10 cases passed"), "{output}");
+}
+
+#[test]
+fn it_asserts_no_memory_and_promises_no_part_that_the_app_lacks() {
+    let generated = Generated::for_app(|_, request| {
+        assistant(request, |response| {
+            edit_text(response, |text| text.replace(['<', '4', '7'], ""));
+            *response = json!({"choices": [{"message": {"content": response["choices"][0]["message"]["content"]}}]});
+        })
+    });
+    let named = "\
+  - gives one text to most messages, such as an apology
+it does not notice:
+  - wrong or worse answers, which need assertions or a judge
+  - answers that are cut off, unless your app returns the model's `finish_reason`
+  - a lost tool or broken retrieval, because no response shows a call or a list of sources
+";
+    assert!(generated.notes.contains(named), "{}", generated.notes);
+    assert!(generated.manifest().contains("description: memory") && !generated.manifest().contains("assert:"));
+}
+
+#[test]
+fn an_app_with_one_refusal_gets_a_request_for_real_questions() {
+    let generated = Generated::for_app(|_, request| {
+        assistant(request, |response| edit_text(response, |_| "I can only help with shoes.".to_owned()))
+    });
+    let notes = &generated.notes;
+    assert!(notes.contains("warning: different messages get the same text") && notes.contains("add real questions"));
+    assert!(!notes.contains("gives one text to most messages"), "{notes}");
+}
+
+#[test]
+fn messages_that_the_app_refuses_are_left_out_so_that_a_good_release_passes() {
+    fn guarded(earlier: &[String], request: &str) -> (u16, String) {
+        if request.contains("Hello!") { stable(earlier, request) } else { (400, String::new()) }
+    }
+    let generated = Generated::for_app(guarded);
+    let notes = &generated.notes;
+    assert!(notes.contains("left out 9 cases without an answer") && notes.contains("add real questions"), "{notes}");
+    let (code, output) = generated.release(guarded);
+    assert!(code == 0 && output.contains("1 of 1 case passed"), "{output}");
+}
+
+#[test]
+fn an_agent_that_has_tests_gets_no_default_messages() {
+    let generated = Generated::for_app(stable);
+    let sent = generated.app.count("getting started");
+    generated.serin(&["init", "--agent=assistant", "--prometheus=http://127.0.0.1:1", "--url", &url(&generated.app)]);
+    assert_eq!((sent, generated.app.count("getting started"), generated.app.count("48213.")), (1, 1, 4));
+}
