@@ -31,6 +31,8 @@ MODEL_TIMEOUT_SECONDS = 50
 CALLER_TIMEOUT_SECONDS = 20
 # A chat that takes longer counts as an error. Keep this below the pauses of the rollout.
 CHAT_DEADLINE_SECONDS = float(os.environ.get("CHAT_DEADLINE_SECONDS", "120"))
+# An optional limit for the length of an answer.
+LIMITS = {"max_tokens": int(os.environ["MAX_TOKENS"])} if os.environ.get("MAX_TOKENS") else {}
 MAX_REQUEST_BYTES = 4 * 1024 * 1024
 
 log = logging.getLogger("agent")
@@ -179,7 +181,8 @@ class Handler(BaseHTTPRequestHandler):
             raise ChatError(HTTPStatus.BAD_REQUEST, f"invalid JSON: {error}") from error
         if not isinstance(chat, dict) or not isinstance(chat.get("messages"), list):
             raise ChatError(HTTPStatus.BAD_REQUEST, "expected an object with the list `messages`")
-        return {**chat, "model": MODEL, "messages": [{"role": "system", "content": PROMPT}, *chat["messages"]]}
+        messages = [{"role": "system", "content": PROMPT}, *chat["messages"]]
+        return {**chat, **LIMITS, "model": MODEL, "messages": messages}
 
     def send_head(self, status: HTTPStatus, headers: dict[str, str]) -> None:
         self.send_response(status)

@@ -7,3 +7,4 @@ model:
   name: small
   url: https://api.openai.com/v1
   secret: model-key # optional, with the key `api-key`
+  maxTokens: null # optional, for each answer

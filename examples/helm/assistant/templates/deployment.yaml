@@ -27,6 +27,9 @@ spec:
             - { name: OMNIA_PROMPTPACK_PATH, value: /etc/prompt }
             - { name: OMNIA_PROVIDER_DEFAULT_MODEL, value: {{ .Values.model.name | quote }} }
             - { name: OMNIA_PROVIDER_DEFAULT_BASE_URL, value: {{ .Values.model.url | quote }} }
+            {{- with .Values.model.maxTokens }}
+            - { name: MAX_TOKENS, value: {{ int . | quote }} }
+            {{- end }}
             - name: OMNIA_PROVIDER_DEFAULT_API_KEY
               valueFrom: { secretKeyRef: { name: {{ .Values.model.secret }}, key: api-key, optional: true } }
           volumeMounts: [{ name: prompt, mountPath: /etc/prompt }]

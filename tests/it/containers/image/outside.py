@@ -220,7 +220,7 @@ class Handler(BaseHTTPRequestHandler):
         """Answers as an OpenAI-compatible server, with what it was asked with.
 
         The model `broken` fails. The message `wait 7` takes 7 seconds, and a stream waits in its middle.
-        The answer to `echo TEXT` ends with that text.
+        The answer to `echo TEXT` ends with that text. `max_tokens` counts characters.
         """
         askers[chat.get("user")] = self.client_address[0]
         prompt = next((message["content"] for message in chat["messages"] if message["role"] == "system"), "")
@@ -249,7 +249,8 @@ class Handler(BaseHTTPRequestHandler):
 
         if not chat.get("stream"):
             time.sleep(seconds)
-            self.answer(200, completion("message", question, "stop"))
+            text = question[: chat.get("max_tokens")]
+            self.answer(200, completion("message", text, "stop" if text == question else "length"))
             return
         self.send_response(200)
         self.send_header("Content-Type", "text/event-stream")
