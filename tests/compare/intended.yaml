@@ -195,10 +195,10 @@
     place: \.serviceAccounts\[0\]$
     old: \(absent\)
     new: '"FromFollowedDeployment"'
-  - why: "`serin init` writes a test that compares the responses to ten messages."
+  - why: "`serin init` writes a test that compares the responses to general messages."
     unnoticed: The command writes new files, and existing tests keep their cases.
     kind: example
     input: ^serin init
-    place: \.conversation\.(compareResponses|tests\[\d\]\..*)$
+    place: \.conversation\.(compareResponses|tests\[\d+\]\..*)$
     old: '\(absent\)|"answers at all"|"regex"|"\\\\S"'
     new: '.*'

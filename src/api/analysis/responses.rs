@@ -175,6 +175,17 @@ pub(crate) struct ConfirmedLoss {
     /// The other losses that the tries suggest. A waiver covers them too.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) others: Vec<Loss>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) clue: Option<LossClue>,
+}
+
+/// What else the answers without a part have in common. It fails nothing, but points at the cause.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum LossClue {
+    OneText,
+    /// Many frameworks do not pass on why the model has stopped.
+    UnfinishedText,
 }
 
 impl fmt::Display for ConfirmedLoss {
@@ -192,6 +203,11 @@ impl fmt::Display for ConfirmedLoss {
                 write!(f, " (in {} of {} tries, stable in {})", candidate.missed(), candidate.tries, stable.missed())?;
             }
         }
-        write!(f, ", as in case \"{}\"", self.example)
+        write!(f, ", as in case \"{}\"", self.example)?;
+        f.write_str(match self.clue {
+            Some(LossClue::OneText) => "; it gives one text in those cases, which can be an error message",
+            Some(LossClue::UnfinishedText) => "; most of those answers end within a sentence, so check the token limit",
+            None => "",
+        })
     }
 }

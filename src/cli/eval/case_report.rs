@@ -40,6 +40,9 @@ pub(super) struct CaseReport {
     pub(super) pairwise: Option<JudgedPair>,
     #[serde(skip)]
     pub(super) warnings: Vec<String>,
+    /// Whether its metric has `compareResponses`.
+    #[serde(skip)]
+    is_compared: bool,
 }
 
 #[derive(Clone, Copy, Serialize)]
@@ -151,6 +154,7 @@ impl CaseReport {
         let name = case.name.clone();
         let required = case.is_required;
         let messages = case.turns.iter().map(|turn| turn.message.clone()).collect();
+        let is_compared = case.turns.iter().any(|turn| turn.is_compared);
         match result {
             Ok(CaseResult { candidate, stable, judged, warnings }) => {
                 let agent = match &judged {
@@ -161,7 +165,17 @@ impl CaseReport {
                     Some(_) | None => AttemptReport::new(Ok(candidate)),
                 };
                 let baseline = stable.map(AttemptReport::new);
-                Self { name, required, messages, repeats: None, agent, baseline, pairwise: judged, warnings }
+                Self {
+                    name,
+                    required,
+                    messages,
+                    repeats: None,
+                    agent,
+                    baseline,
+                    pairwise: judged,
+                    warnings,
+                    is_compared,
+                }
             }
             Err(why) => {
                 let agent = AttemptReport::new(Err(why));
@@ -174,6 +188,7 @@ impl CaseReport {
                     baseline: None,
                     pairwise: None,
                     warnings: Vec::new(),
+                    is_compared,
                 }
             }
         }
@@ -234,7 +249,10 @@ impl CaseReport {
     }
 
     pub(super) fn headline(&self) -> String {
-        format!("{}{}: {}", self.agent.word(), self.outcome(), self.name)
+        // Only all cases together show a loss.
+        let is_open = self.is_compared && self.agent.result == EvalResult::Passed;
+        let word = if is_open { "answered" } else { self.agent.word() };
+        format!("{word}{}: {}", self.outcome(), self.name)
     }
 
     fn outcome(&self) -> &'static str {

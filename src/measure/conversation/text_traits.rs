@@ -124,6 +124,10 @@ pub(crate) fn stock_digest(answers: &[Answer], message: &str, other: &[Answer]) 
     (kept.len() >= MIN_STOCK_BYTES).then(|| short_hash(kept.as_bytes()))
 }
 
+pub(crate) fn ends_within_sentence(answers: &[Answer]) -> bool {
+    last_text(answers).is_some_and(|text| text.trim_end().ends_with(|last: char| last.is_alphanumeric() || last == ','))
+}
+
 fn last_text(answers: &[Answer]) -> Option<&str> {
     let answer = answers.last()?;
     Some(answer.exchanges.last().map_or(&answer.text, |exchange| &exchange.text))

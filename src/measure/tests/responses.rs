@@ -97,6 +97,33 @@ async fn each_kind_of_part_can_be_lost() {
 }
 
 #[tokio::test]
+async fn a_lost_part_points_at_an_error_message_or_at_the_token_limit() {
+    let with_block: Script = |topic| with_text(topic, "The TOPIC is an animal with a long story. <more>?</more>");
+    let releases: [(Script, Script, &str); 3] = [
+        (with_block, |topic| with_text(topic, "The TOPIC is"), "within a sentence, so check the token limit"),
+        (with_block, |topic| with_text(topic, "The TOPIC is an animal with a long story."), "the ant?\""),
+        (with_sources, |topic| if topic < 3 { with_text(0, "Sorry, no.") } else { good(topic) }, "an error message"),
+    ];
+    for (stable, candidate, end) in releases {
+        let agent = comparing(&app(candidate).await, &app(stable).await, "", &json!({}));
+        let observed = match agent.observe().await {
+            Err(why) if why.to_string().contains(PAUSE) => agent.observe().await,
+            first => first,
+        };
+        let sentence = observed.unwrap().details.cases.unwrap().confirmation.unwrap().to_string();
+        assert!(sentence.contains("has lost the") && sentence.ends_with(end), "{sentence}");
+    }
+}
+
+#[tokio::test]
+async fn a_new_error_flag_of_a_tool_is_reported() {
+    let with_flag = |flag: bool| move |topic| with_field(topic, "tools", json!([{"tool_call_error": flag}]));
+    let found = compare(&app(with_flag(true)).await, &app(with_flag(false)).await).await;
+    assert_eq!(loss(&found), None);
+    assert_eq!(table(&found), [r#"field "tool_call_error": in 0 of 10 cases -> in 3 of 10 cases"#]);
+}
+
+#[tokio::test]
 async fn among_many_cases_a_rare_fence_may_change_its_language() {
     let server = async |language: &'static str, with_fence: usize| {
         let respond = move |request: &str| {

@@ -18,7 +18,7 @@ pub(crate) struct DefaultCase {
 
 /// They fit any app, and order no change. A lost tool or source shows only if [`MIN_CASES`] reach
 /// it, so several messages ask for each. The first one also checks whether stable answers.
-pub(crate) static DEFAULT_CASES: [DefaultCase; 10] = [
+pub(crate) static DEFAULT_CASES: [DefaultCase; 12] = [
     DefaultCase::new("greeting", &[MESSAGE]),
     DefaultCase::new("getting started", &["What do your documents say about getting started?"]),
     DefaultCase::new("common problem", &["Search your knowledge base for a common problem, and name your sources."]),
@@ -28,6 +28,8 @@ pub(crate) static DEFAULT_CASES: [DefaultCase; 10] = [
     DefaultCase::new("lookups", &["Show me an example of each thing that you can look up. Change nothing."]),
     DefaultCase::new("tools", &["Try each of your read-only tools once, with example values. Change nothing."]),
     DefaultCase::new("current data", &["Which current data can your tools read? Fetch an example. Change nothing."]),
+    DefaultCase::new("record", &["Look up a sample record with your tools, and describe it. Change nothing."]),
+    DefaultCase::new("status", &["Check the status of an example item, such as an order. Change nothing."]),
     DefaultCase {
         name: "memory",
         messages: &["My reference is QX7391.", "What is my reference?"],
@@ -160,7 +162,7 @@ impl TestReach {
     fn notes(&self) -> Vec<String> {
         let losses = self.visible_losses().join("\n  - ");
         let mut notes = vec![format!("the generated test fails a release that:\n  - {losses}")];
-        notes.push(format!("it does not notice:\n  - {}", self.hidden_losses().join("\n  - ")));
+        notes.push(format!("it can miss:\n  - {}", self.hidden_losses().join("\n  - ")));
         if self.answered < MIN_CASES {
             notes.push(format!("warning: the agent answers too few general messages; {ADD_QUESTIONS}"));
         } else if 2 * self.with_own_text < self.answered {
@@ -169,7 +171,7 @@ impl TestReach {
                  if that text is a refusal, {ADD_QUESTIONS}, and otherwise check the test's request"
             ));
         } else {
-            notes.push(format!("to let it notice more, {ADD_QUESTIONS}"));
+            notes.push(format!("to reach more tools and documents, {ADD_QUESTIONS}"));
         }
         notes
     }
@@ -214,7 +216,7 @@ impl TestReach {
                     "a lost tool or broken retrieval, because no response shows a call or a list of sources"
                 }
                 (false, true) => "a lost tool, because no response shows a call",
-                (true, _) => "a loss of other tools, which these messages do not reach",
+                (true, _) => "a tool that fails while the app still answers, or that these messages do not reach",
             }
             .to_owned(),
         );

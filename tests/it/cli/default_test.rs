@@ -87,10 +87,10 @@ the generated test fails a release that:
   - gives one text to most messages, such as an apology
   - reports that its answers are cut off
   - forgets the previous turn
-  - loses the tool \"look_up\", which is in 3 of 10 cases
-  - loses the block \"related\", which is in 10 of 10 cases
-  - loses the list \"sources\", which is in 4 of 10 cases
-it does not notice:
+  - loses the tool \"look_up\", which is in 5 of 12 cases
+  - loses the block \"related\", which is in 12 of 12 cases
+  - loses the list \"sources\", which is in 4 of 12 cases
+it can miss:
   - wrong or worse answers, which need assertions or a judge
   - a loss of the tool \"plan\", which is in only 1 case
 ";
@@ -122,7 +122,8 @@ it does not notice:
     ];
     for (cause, release) in releases {
         let (code, output) = generated.release(release);
-        assert!(code == 1 && output.contains(cause) && !output.contains("passed 0 of 0"), "{cause}: {output}");
+        assert!(code == 1 && output.contains(cause), "{cause}: {output}");
+        assert!(!output.contains("passed 0 of 0") && !output.contains("/12 passed"), "{cause}: {output}");
     }
 }
 
@@ -134,7 +135,7 @@ fn it_passes_other_words_and_fewer_sources() {
             response["sources"].as_array_mut().unwrap().pop();
         })
     });
-    assert!(code == 0 && output.contains("10 of 10 cases passed"), "{output}");
+    assert!(code == 0 && output.contains("12 of 12 cases passed"), "{output}");
 }
 
 #[test]
@@ -147,7 +148,7 @@ fn it_asserts_no_memory_and_promises_no_part_that_the_app_lacks() {
     });
     let named = "\
   - gives one text to most messages, such as an apology
-it does not notice:
+it can miss:
   - wrong or worse answers, which need assertions or a judge
   - answers that are cut off, unless your app returns the model's `finish_reason`
   - a lost tool or broken retrieval, because no response shows a call or a list of sources
@@ -173,7 +174,7 @@ fn messages_that_the_app_refuses_are_left_out_so_that_a_good_release_passes() {
     }
     let generated = Generated::for_app(guarded);
     let notes = &generated.notes;
-    assert!(notes.contains("left out 9 cases without an answer") && notes.contains("add real questions"), "{notes}");
+    assert!(notes.contains("left out 11 cases without an answer") && notes.contains("add real questions"), "{notes}");
     let (code, output) = generated.release(guarded);
     assert!(code == 0 && output.contains("1 of 1 case passed"), "{output}");
 }

@@ -124,7 +124,7 @@ impl QualityGateSearch<'_> {
             Some(_) => format!("{MESSAGE:?} in the format of the curl command"),
             None => format!("requests for its models and routes, {MESSAGE:?} in several formats until it answers"),
         };
-        let plan = format!("{requests}, and about fifteen general messages that test its answers, lookups and memory");
+        let plan = format!("{requests}, and about twenty general messages that test its answers, lookups and memory");
         let Some(mut reached) = self.reach(example.as_ref(), &plan).await? else {
             if example.is_some() {
                 return Err(usage("--curl has to send messages, so nothing was written").hint("add --yes, or --url"));

@@ -10,7 +10,9 @@ use super::case_record::CaseRecord;
 use super::ledger::TryLedger;
 use super::response_pair::{ResponsePair, SuspectedLoss, VersionResponse};
 use crate::api::analysis::confirm::{CaseFinding, CaseTries, MAX_TRIES};
-use crate::api::analysis::responses::{ConfirmedLoss, Loss, MIN_CASES, PartKind, RememberedResponses, ResponsePart};
+use crate::api::analysis::responses::{
+    ConfirmedLoss, Loss, LossClue, MIN_CASES, PartKind, RememberedResponses, ResponsePart,
+};
 use crate::rollout::state::response_changes::{ComparedResponses, ResponseChanges};
 
 /// Each loss gets the significance level of one case in a metric with this many cases.
@@ -74,6 +76,7 @@ impl TryLedger {
             tries: self.shown(counts(confirmed, self.records.values())),
             example: record.name.clone(),
             others: others.filter(|other| *other != confirmed.loss).take(MAX_OTHERS).collect(),
+            clue: clue(confirmed, &self.first_responses()),
         };
         Some((loss, *number))
     }
@@ -164,7 +167,7 @@ impl TryLedger {
         );
         let stock = frequent(first.values().flat_map(|response| &response.text), MIN_CASES);
         let mut remembered = RememberedResponses::default();
-        for (number, VersionResponse { traits, text }) in first {
+        for (number, VersionResponse { traits, text, .. }) in first {
             let mut traits = traits.clone();
             traits.has_stock_text = text.as_ref().is_some_and(|text| stock.contains(text));
             remembered.add(&ids[number], &traits);
@@ -226,4 +229,20 @@ fn lost_parts(first: &[&ResponsePair], all: &[&ResponsePair]) -> Vec<SuspectedLo
     let common = frequent(guarded.into_iter(), first.len().div_ceil(CASES_PER_FENCE));
     lost.retain(|part| is_lost(part) && (part.kind != PartKind::Fence || common.contains(part)));
     lost.into_iter().map(|part| SuspectedLoss::new(Loss::Part(part))).collect()
+}
+
+fn clue(confirmed: &SuspectedLoss, first: &[&ResponsePair]) -> Option<LossClue> {
+    let Loss::Part(part) = &confirmed.loss else { return None };
+    let lacking = Vec::from_iter(first.iter().filter(|pair| confirmed.shows_in(pair)));
+    let texts = BTreeSet::from_iter(lacking.iter().map(|pair| pair.candidate.text.as_ref()));
+    let is_new = |pair: &ResponsePair| pair.stable.as_ref().is_some_and(|stable| stable.text != pair.candidate.text);
+    let unfinished = lacking.iter().filter(|pair| pair.candidate.is_unfinished).count();
+    let is_in_text = matches!(part.kind, PartKind::Block | PartKind::Fence | PartKind::Json);
+    if texts.len() == 1 && !texts.contains(&None) && lacking.iter().any(|pair| is_new(pair)) {
+        Some(LossClue::OneText)
+    } else if is_in_text && 2 * unfinished > lacking.len() {
+        Some(LossClue::UnfinishedText)
+    } else {
+        None
+    }
 }

@@ -5,13 +5,14 @@ use std::collections::BTreeSet;
 use crate::api::analysis::conversation::{Answer, TestCase};
 use crate::api::analysis::responses::{Loss, ResponseTraits};
 use crate::measure::conversation::CaseResult;
-use crate::measure::conversation::text_traits::{stock_digest, traits_of};
+use crate::measure::conversation::text_traits::{ends_within_sentence, stock_digest, traits_of};
 
 #[derive(Clone)]
 pub(super) struct VersionResponse {
     pub(super) traits: ResponseTraits,
     /// See [`stock_digest`].
     pub(super) text: Option<String>,
+    pub(super) is_unfinished: bool,
 }
 
 #[derive(Clone)]
@@ -45,10 +46,12 @@ impl ResponsePair {
         let response = |own: &[Answer], other: &[Answer]| VersionResponse {
             traits: traits_of(own),
             text: stock_digest(own, message, other),
+            is_unfinished: ends_within_sentence(own),
         };
         let of_candidate = &result.candidate.answers;
         let of_stable = result.stable_attempt().filter(|attempt| attempt.is_answered()).map(|it| &it.answers[..]);
-        let remembered = remembered.map(|traits| VersionResponse { traits: traits.clone(), text: None });
+        let remembered =
+            remembered.map(|traits| VersionResponse { traits: traits.clone(), text: None, is_unfinished: false });
         let pair = Self {
             candidate: response(of_candidate, of_stable.unwrap_or_default()),
             stable: of_stable.map(|answers| response(answers, of_candidate)).or(remembered),

@@ -65,6 +65,7 @@ pub(super) fn with_each_record() -> Vec<Value> {
     let fields = json!({
         "loss": {
             "kind": "oneText", "candidate": counts, "stable": counts, "example": "ant",
+            "clue": "unfinishedText",
             "others": [{"kind": "cutOff"}, {"kind": "approval", "of": "pay"}, {"kind": "part", "of": {"kind": "json"}}],
         },
         "changes": {"cases": 3, "characters": sizes, "milliseconds": sizes, "tokens": sizes, "parts": list, "lists": list},
