@@ -42,6 +42,22 @@ fn exists(page: &Path, link: &str) -> bool {
     target.exists() && wanted.is_none_or(has)
 }
 
+/// Each line of the list has a page of 0.6.0 and its anchors. The anchor of a removed heading stays
+/// as `<a id="...">`, before the heading that now covers its topic.
+#[test]
+fn the_links_to_released_pages_keep_working() {
+    let mut broken = Vec::new();
+    for line in include_str!("released_anchors.txt").lines() {
+        let mut words = line.split(' ');
+        let name = words.next().unwrap();
+        let page = Path::new(ROOT).join(name);
+        let text = prose(&page);
+        let is_kept = |anchor: &&str| exists(&page, &format!("#{anchor}")) || text.contains(&format!("<a id=\"{anchor}\">"));
+        broken.extend(words.filter(|anchor| !is_kept(anchor)).map(|anchor| format!("{name}#{anchor}")));
+    }
+    assert!(broken.is_empty(), "anchors not found:\n{}", broken.join("\n"));
+}
+
 #[test]
 fn each_relative_link_has_its_file_and_its_heading() {
     let pages = files("", "md");
