@@ -1,4 +1,8 @@
 //! Gitea and Forgejo. Much of their API is that of GitHub.
+//!
+//! Serin learns that a branch must be up to date only when it tries to merge, with `host.merge`.
+//! After a rebase, Gitea associates only the last commit with the pull request, so rollouts of the
+//! other commits get no comment.
 
 use std::sync::Arc;
 

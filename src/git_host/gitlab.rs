@@ -1,4 +1,7 @@
 //! GitLab.
+//!
+//! A commit status keeps its text until its state changes, so it does not show each step. If
+//! Serin's role cannot set statuses, only the comment appears.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,5 +1,8 @@
 //! The APIs of git hosts: pull requests, commit statuses and comments.
 //!
+//! A push can dismiss reviews, so Serin replaces the commit of a pull request only if the manifest
+//! changes or the host requires an up-to-date branch.
+//!
 //! To add a host:
 //!
 //! 1. Add a file here that implements [`GitHost`] and has a `HostProgram`, and append that to
