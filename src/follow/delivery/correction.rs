@@ -2,6 +2,7 @@
 //!
 //! A tool applies nothing while its hook waits for the verdict. So Serin ends that wait, and holds
 //! the rollout until the tool has applied the commit.
+//! With its feature gate `CancelHealthCheckOnNewRevision`, Flux cancels a health check by itself.
 
 use jiff::SignedDuration;
 

@@ -3,6 +3,9 @@
 //! A *release* is the Kustomization, HelmRelease or Application that applies the Deployment. Its
 //! *parent* applies the release. Each reports a commit at its own pace, and that commit counts only
 //! for the changes that reach the cluster through it.
+//!
+//! With Argo CD's source hydrator, `drySHA` counts once its hydrated commit is synced. The revision
+//! of a Bucket, or of an OCI source of Argo CD, names no commit.
 
 use std::collections::BTreeSet;
 

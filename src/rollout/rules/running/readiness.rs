@@ -1,5 +1,7 @@
 //! Whether the workloads that another tool runs are ready for a test. Their pods decide, because
 //! the health that a tool reports can be outdated.
+//!
+//! Serin never holds these workloads back, because an old worker can discard the jobs of a new API.
 
 use jiff::{SignedDuration, Timestamp};
 
