@@ -1,9 +1,9 @@
 //! `docs/guides/troubleshooting.md` quotes only messages that Serin has, and every message that
-//! blocks a rollout or a revert.
+//! blocks a rollout or a revert. Each reason of a `Degraded` agent leads to its entry.
 
 use regex::Regex;
 
-use super::{code_spans, page, product_code, rows};
+use super::{code_spans, find_all, page, product_code, rows, section};
 
 /// A text that is more common in the code would still be found after its message was removed.
 const MOST_PLACES: usize = 5;
@@ -85,6 +85,50 @@ const OTHER_TEXTS: &[&str] = &[
     "run `serin resume`",
     "the number of documents",
     "the version of ...",
+];
+
+/// The reasons with which an agent is not `Degraded`; see `AgentHealth::of_condition`. Every other
+/// reason needs an entry, so a new one cannot be forgotten.
+const OTHER_REASONS: &[&str] = &[
+    // The condition is not `False`.
+    "Adopted",
+    "DeploymentCreated",
+    "Following",
+    "FrameworkImageResolved",
+    "InPlace",
+    "JWKSUpdated",
+    "ManualChange",
+    "NotChecked",
+    "PromptPackFound",
+    "ProviderFound",
+    "Routed",
+    "RuntimeReady",
+    "Scaling",
+    "ServiceCreated",
+    "Suspended",
+    "ToolRegistryFound",
+    // The agent is `Invalid`.
+    "InvalidSpec",
+    "ManagedByOperator",
+    "ManifestInvalid",
+    "ManifestRefused",
+    "PromptPackEdited",
+    // The agent is at most `Progressing`.
+    "NoActiveRollout",
+    "NotEnforced",
+    "NotPromoted",
+    "PodsNotReady",
+    "Promoting",
+    "RollingBack",
+    "RolloutInProgress",
+    "RuntimeNotReady",
+    // `Released` and `Reconciling` only sum up other conditions.
+    "NotObserved",
+    "Progressing",
+    "Refused",
+    "Rejected",
+    "Reverting",
+    "Stable",
 ];
 
 fn quoted_fragments(page: &str) -> Vec<&str> {
@@ -172,4 +216,38 @@ fn each_blocking_message_is_on_the_page() {
         assert!(unquoted.len() < before, "remove {start:?} from OTHER_TEXTS");
     }
     assert!(unquoted.is_empty(), "quote a part of each message in docs/guides/troubleshooting.md: {unquoted:#?}");
+}
+
+/// The variants of `Reason` that make an agent `Degraded`, in alphabetical order. The type is
+/// private, so they come from its source.
+fn degraded_reasons() -> Vec<String> {
+    let conditions = code_in("src/api/conditions.rs");
+    let variants = find_all(r"(?s)enum Reason \{(.*?)\n\}", &conditions)[0];
+    let mut reasons = find_all(r"(?m)^ +(\w+),$", variants);
+    // The code names some reasons as problems, and the list must not hide them.
+    let predicates = ["stops_rollout", "is_outage", "is_failure"].map(|name| functions(&conditions, name).expect(name));
+    let predicates = predicates.concat();
+    let status = code_in("src/rollout/status");
+    let mut problems = find_all(r"Self::(\w+)", &predicates);
+    problems.extend(find_all(r"StatusProblem::new\(\s*Reason::(\w+)", &status));
+    for other in OTHER_REASONS {
+        assert!(reasons.contains(other) && !problems.contains(other), "remove {other} from OTHER_REASONS");
+    }
+    reasons.retain(|reason| !OTHER_REASONS.contains(reason));
+    reasons.sort_unstable();
+    reasons.into_iter().map(str::to_owned).collect()
+}
+
+/// The tests in `links` check that the target of each link exists.
+#[test]
+fn each_reason_of_a_degraded_agent_links_to_its_entry() {
+    let list = section("guides/troubleshooting.md", "The agent is Degraded");
+    let linked = find_all(r"(?m)^\* \[`(\w+)`\]\([^)\s]+\): \S", &list);
+    let reasons = degraded_reasons();
+    let missing: Vec<&String> = reasons.iter().filter(|reason| !linked.contains(&reason.as_str())).collect();
+    assert!(
+        missing.is_empty(),
+        "add each reason with a link to docs/guides/troubleshooting.md, or to OTHER_REASONS: {missing:#?}"
+    );
+    assert_eq!(linked, reasons, "list only the reasons of a Degraded agent, in alphabetical order");
 }
