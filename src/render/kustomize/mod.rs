@@ -1,5 +1,8 @@
 //! `build: kustomize`.
 //!
+//! The build time grows quadratically with the number of objects, so the manual asks users to
+//! split sources with more than about 2,000 objects.
+//!
 //! | File | Contents |
 //! |---|---|
 //! | `kustomization`, `walk` | which files a kustomization names, and what is refused |

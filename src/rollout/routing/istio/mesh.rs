@@ -1,6 +1,9 @@
 //! `mesh`: an Istio VirtualService and DestinationRule of Serin split the traffic.
 //!
 //! They also exist without a rollout: when a subset is deleted, proxies close its connections.
+//!
+//! Two findings of `istioctl analyze` are harmless. IST0112: the destinations have no port, but
+//! sidecars keep the request's port. IST0173: `canary` has no pods or requests between rollouts.
 
 use serde_json::{Value, json};
 
