@@ -3,6 +3,9 @@
 //! The agent may be serving users. So cheap requests come first, the OpenAPI document comes last,
 //! and a password is sent only a few times.
 //!
+//! `tests/it/cli/servers` replays real frameworks. The curl commands in the docs of LangServe 0.3,
+//! Mastra 1.85, NeMo Guardrails 0.24 and AgentScope Runtime 1.1 were tried with those servers.
+//!
 //! | File | Contents |
 //! |---|---|
 //! | `recipe`, `recipes/` | the known servers |

@@ -2,6 +2,8 @@
 //!
 //! A vendor's message can repeat the conversation, so a status gets only its codes, and Serin's own
 //! words for a known cause.
+//!
+//! The tests use responses that vendors document or users report. Only a LiteLLM proxy was real.
 
 use std::time::Duration;
 

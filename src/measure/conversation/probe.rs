@@ -20,7 +20,8 @@ use crate::api::analysis::conversation::http_api::{HttpApi, names_stream};
 use crate::api::analysis::conversation::{Answer, TestTurn};
 use crate::measure::client::cause;
 
-/// Enough for the OpenAPI document of a gateway.
+/// Enough for the OpenAPI document of a gateway. A document with many small schemas needs about
+/// 50 times its size in memory.
 const MAX_BYTES: usize = 32 << 20;
 
 /// Each possible answer path costs one pass over a stream.

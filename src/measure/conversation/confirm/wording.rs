@@ -2,6 +2,9 @@
 //!
 //! A cache looks like an agent at temperature 0, so identical answers excuse nothing. They only
 //! start a [`VariationTrial`], whose tries count once the variation has proved harmless.
+//!
+//! A silent cache also looks like an app that fails only for the exact message, so such a case is
+//! flaky. A semantic cache ignores the variation, and can make one failure look like a broken case.
 
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
