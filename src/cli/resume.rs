@@ -21,7 +21,7 @@ const PROMOTE_HINT: &str = "to skip all remaining steps, run serin promote";
 
 const BACKGROUND_NOTE: &str = "the promotion waits until the background analysis passes";
 
-const COMPARISON_NOTE: &str = "if the background analysis compares with stable, the weight 100 waits for its verdict";
+const COMPARISON_NOTE: &str = "if the background analysis compares with stable, the weight 100 waits for its result";
 
 /// Commits the end of a pause.
 ///

@@ -21,7 +21,10 @@ static BEHIND: LazyLock<Regex> = LazyLock::new(|| pattern("; stable is (at least
 static UNTESTED: LazyLock<Regex> = LazyLock::new(|| pattern("no test tells the commits (.*?) apart"));
 
 /// Other words of 0.6.0, each with the current ones.
-const REWORDED: [(&str, &str); 2] = [
+const REWORDED: [(&str, &str); 5] = [
+    ("a verdict needs", "`verdict` needs"),
+    ("its reply has several verdicts", "its reply has several grades"),
+    ("the judge gave no verdict on", "the judge gave no usable reply for"),
     ("to deploy the revert that git has", "to deploy the revert commit"),
     ("for an app that it tests in place", "for a version that it has rejected in place"),
 ];

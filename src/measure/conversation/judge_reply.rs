@@ -94,7 +94,7 @@ fn within_text(text: &str, answers: &[Answer], deciding: &[&str]) -> Result<Valu
     let mut verdicts = objects.iter().filter(|object| object.get(deciding[0]).is_some());
     let first = verdicts.next().or(objects.first()).ok_or("its reply is not a JSON object")?;
     if verdicts.any(|other| deciding.iter().any(|field| other[field] != first[field])) {
-        return Err("its reply has several verdicts".to_owned());
+        return Err("its reply has several grades".to_owned());
     }
     Ok(first.clone())
 }

@@ -119,7 +119,7 @@ impl Judge<'_> {
             Ok(_) => {
                 Some(format!("the judge accepts {fault}, so it can miss subtle regressions; use a stronger model"))
             }
-            Err(_) => Some(format!("the judge gave no verdict on {fault}")),
+            Err(_) => Some(format!("the judge gave no usable reply for {fault}")),
         }
     }
 

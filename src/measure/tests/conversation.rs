@@ -329,7 +329,7 @@ async fn a_verdict_is_found_within_text_and_each_refusal_has_its_reason() {
         (completion("It is {fine}.\n```json\n{\"reason\": \"a }\", \"pass\": true}\n```\nDone."), Ok(1)),
         (completion(r#"It says {"pass":true}, but: {"pass": false}"#), Ok(0)),
         (completion(r#"It says {"pass":true}."#), Err("is not a JSON object")),
-        (completion(r#"{"pass": true} or {"pass": false}"#), Err("has several verdicts")),
+        (completion(r#"{"pass": true} or {"pass": false}"#), Err("has several grades")),
         (completion(r#"<think>Maybe {"pass": true}"#), Err("ends while it thinks")),
         (
             claude(r#"Maybe {"pass": true}, b"#, "max_tokens"),

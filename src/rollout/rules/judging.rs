@@ -21,7 +21,7 @@ use crate::workload::AgentSide;
 /// The warning of a failed measurement of a metric with `dryRun`.
 const DRY_RUN: &str = "failed, and ignored because of dryRun";
 
-const NO_SCORES: &str = "a verdict needs scores from 0 to 1";
+const NO_SCORES: &str = "`verdict` needs scores from 0 to 1";
 
 /// The condition of [`SideRecord::RequiredCases`].
 const ALL_PASS: &str = "result[0] >= 1";

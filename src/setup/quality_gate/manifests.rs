@@ -20,7 +20,7 @@ const QUESTIONS_HEADER: &str = "\
 
 const RULES_HEADER: &str = "\
 # A model has drafted these tests for the rules of the prompt. Review and edit them: each rollout sends them to both versions.
-# After the prompt changes, run `serin init` again. It keeps your edits, and reads the passages that seen-passages.txt lacks.\n";
+# After the prompt changes, run `serin init` again. It keeps your edits, and reads the sentences that seen-passages.txt lacks.\n";
 
 /// A few of many cases can fail by chance, as by an error of the model's vendor.
 const MOST_CASES: &str = "result[0] >= 0.85";

@@ -93,7 +93,7 @@ pub(crate) fn untested_changes(old: &[String], new: &[String], rules: &[String])
     let found = groups.iter().filter(|(passages, _)| !passages.is_empty());
     let describe = |(passages, what): &(Vec<String>, &str)| {
         let quotes = some_of(passages.iter().map(|passage| quoted(passage)));
-        format!("{} {what}: {quotes}", counted(passages.len(), "passage"))
+        format!("{} {what}: {quotes}", counted(passages.len(), "sentence"))
     };
     found.map(describe).collect()
 }
@@ -143,9 +143,9 @@ mod tests {
             &["Warn first.\nBe brief.".to_owned()],
         );
         let expected = [
-            "1 passage new or changed in the prompt, without a test: \"Use no links.\"",
-            "1 passage no longer in the prompt, but still tested: \"Warn first.\"",
-            "1 passage no longer in the prompt, and without a rule test: \"Give the number.\"",
+            "1 sentence new or changed in the prompt, without a test: \"Use no links.\"",
+            "1 sentence no longer in the prompt, but still tested: \"Warn first.\"",
+            "1 sentence no longer in the prompt, and without a rule test: \"Give the number.\"",
         ];
         assert_eq!(notes, expected);
     }

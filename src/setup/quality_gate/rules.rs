@@ -43,14 +43,14 @@ pub(crate) async fn draft(
     for (index, chunk) in new.chunks(PASSAGES_PER_CALL).enumerate() {
         let first = index * PASSAGES_PER_CALL + 1;
         let last = first + chunk.len() - 1;
-        note(&format!("2 model calls: drafting tests for passages {first}-{last} of {} in the prompt", new.len()));
+        note(&format!("2 model calls: drafting tests for sentences {first}-{last} of {} in the prompt", new.len()));
         let mut cases = match draft_chunk(drafter, chunk).await {
             Ok(cases) => cases,
             Err(why) if all.is_empty() => return Err(why),
             // The earlier tests have cost money, and a second run reads only the other passages.
             Err(why) => {
                 note(&format!(
-                    "warning: passages {first}-{} have no test, so run this command again: {why}",
+                    "warning: sentences {first}-{} have no test, so run this command again: {why}",
                     new.len()
                 ));
                 break;
@@ -59,7 +59,7 @@ pub(crate) async fn draft(
         let tests = file.tests()?;
         if tests.len() + cases.len() > MAX_CASES {
             note(&format!(
-                "warning: a file holds at most {MAX_CASES} cases, so passages {first}-{} get none",
+                "warning: a file holds at most {MAX_CASES} cases, so sentences {first}-{} get none",
                 new.len()
             ));
             break;

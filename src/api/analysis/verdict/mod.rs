@@ -249,19 +249,19 @@ impl SpecReader {
             MetricQuery::ArenaEval { .. } => MAX_SESSIONS,
             MetricQuery::PrometheusShare { .. } => u32::MAX,
             MetricQuery::Prometheus { .. } => {
-                self.error(format!("{path}.provider.prometheus"), "a verdict needs samples; set `totalQuery`");
+                self.error(format!("{path}.provider.prometheus"), "`verdict` needs samples; set `totalQuery`");
                 return None;
             }
             MetricQuery::Web(web) if web.total.is_some() => u32::MAX,
             MetricQuery::Web(_) => {
-                let why = "a verdict needs samples, and the provider `web` has none without `totalPath`";
+                let why = "`verdict` needs samples, and the provider `web` has none without `totalPath`";
                 self.error(format!("{path}.verdict"), why);
                 return None;
             }
         };
         let (threshold, is_lower_limit) = (condition.threshold(), condition.is_lower_limit());
         if is_lower_limit.is_none() || threshold.get() <= 0.0 || threshold.get() >= 1.0 {
-            let why = "a verdict needs one of < <= > >=, and a number that is greater than 0 and less than 1";
+            let why = "`verdict` needs one of < <= > >=, and a number that is greater than 0 and less than 1";
             self.error(format!("{path}.successCondition"), why);
         }
         let comparison = self.comparison(path, value, query);

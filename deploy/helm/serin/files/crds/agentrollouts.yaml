@@ -193,7 +193,7 @@ spec:
                                     value: { type: number, description: The measured value. }
                                     passed: { type: boolean, description: Whether the measurement passed. }
                                     warnings: { type: array, x-kubernetes-list-type: atomic, items: { type: string }, description: "Warnings about the value, retained only in the history." }
-                                    evidence: { type: object, x-kubernetes-preserve-unknown-fields: true, description: The cumulative evidence from all samples for a verdict. }
+                                    evidence: { type: object, x-kubernetes-preserve-unknown-fields: true, description: The cumulative evidence from all samples of a sequential test. }
                                     cases: { type: object, x-kubernetes-preserve-unknown-fields: true, description: The results of test conversations. }
                                     pairwise: { type: object, x-kubernetes-preserve-unknown-fields: true, description: "The result of a pairwise comparison: the candidate's `wins`, `losses` and `ties`, and some `cases` with their `outcome`." }
                         earlier: *metrics

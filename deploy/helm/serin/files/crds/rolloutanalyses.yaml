@@ -114,8 +114,8 @@ spec:
                           ignored. With pairwise, compares cases until it is clear whether the candidate is worse than stable.
                         type: object
                         properties:
-                          confidence: { type: number, description: The confidence level required for a verdict. Must be at least 0.5 and less than 1. Defaults to 0.95. }
-                          maxSamples: { type: integer, format: int32, minimum: 1, description: The number of samples after which a metric without a verdict is undecided. Defaults to 300. }
+                          confidence: { type: number, description: The confidence level required for a result. Must be at least 0.5 and less than 1. Defaults to 0.95. }
+                          maxSamples: { type: integer, format: int32, minimum: 1, description: The number of samples after which a metric without a result is undecided. Defaults to 300. }
                           onUndecided: { type: string, enum: [hold, pass, fail], description: "The action to take if the metric is undecided. Defaults to hold, which waits for manual intervention." }
                           compareWithStable: # not in Omnia
                             description: >-
@@ -155,7 +155,7 @@ spec:
                                 type: object
                                 additionalProperties: { type: string }
                               body: { type: object, x-kubernetes-preserve-unknown-fields: true, description: "The JSON request body. Requires the POST method. Strings support {{args.<name>}} placeholders." } # not in Omnia
-                              totalPath: { type: string, minLength: 1, description: "The path to the number of scores. If set, jsonPath selects their mean, from 0 to 1, and the metric can have a verdict." } # not in Omnia
+                              totalPath: { type: string, minLength: 1, description: "The path to the number of scores. If set, jsonPath selects their mean, from 0 to 1, and the metric can have the field verdict." } # not in Omnia
                               totalBody: { type: object, x-kubernetes-preserve-unknown-fields: true, description: "The JSON body of a separate request, whose response contains totalPath." } # not in Omnia
                               timeout: { type: integer, format: int32, default: 30, description: "The timeout in seconds, at most 300." }
                           arenaEval:
@@ -181,7 +181,7 @@ spec:
                                     description: { type: string, description: The name of the test case. Defaults to its first message. }
                                     confirm: # not in Omnia
                                       type: boolean
-                                      description: If false, a metric with `confirm` never repeats this case. If the case is also required, one miss fails the metric.
+                                      description: If false, a metric with `confirm` never repeats this case. If the case is also required, one failure fails the metric.
                                     required: # not in Omnia
                                       description: If true, the metric fails when this case fails, regardless of the pass rate.
                                       type: boolean
@@ -332,7 +332,7 @@ spec:
                               model: { type: string, description: The value of the model field in openai requests. Defaults to the agent's name. }
                               confirm: # not in Omnia
                                 type: boolean
-                                description: If true, each case runs on both versions, and is repeated if either misses it. One case that only the candidate keeps failing then fails the metric. Flaky cases, and cases that fail on both versions, do not.
+                                description: If true, each case runs on both versions, and is repeated if either fails it. One case that only the candidate keeps failing then fails the metric. Flaky cases, and cases that fail on both versions, do not.
                               compareResponses: # not in Omnia
                                 type: boolean
                                 description: If true, the metric fails if the candidate gives one text to most messages, cuts off its answers, skips an approval, or loses a tool or another part of stable's responses. A case then needs only a message. Implies `confirm`.
