@@ -52,7 +52,8 @@ fn the_links_to_released_pages_keep_working() {
         let name = words.next().unwrap();
         let page = Path::new(ROOT).join(name);
         let text = prose(&page);
-        let is_kept = |anchor: &&str| exists(&page, &format!("#{anchor}")) || text.contains(&format!("<a id=\"{anchor}\">"));
+        let is_kept =
+            |anchor: &&str| exists(&page, &format!("#{anchor}")) || text.contains(&format!("<a id=\"{anchor}\">"));
         broken.extend(words.filter(|anchor| !is_kept(anchor)).map(|anchor| format!("{name}#{anchor}")));
     }
     assert!(broken.is_empty(), "anchors not found:\n{}", broken.join("\n"));
