@@ -107,7 +107,7 @@ async fn a_lost_part_points_at_an_error_message_or_at_the_token_limit() {
     for (stable, candidate, end) in releases {
         let agent = comparing(&app(candidate).await, &app(stable).await, "", &json!({}));
         let observed = match agent.observe().await {
-            Err(why) if why.to_string().contains(PAUSE) => agent.observe().await,
+            Err(why) if why.contains(PAUSE) => agent.observe().await,
             first => first,
         };
         let sentence = observed.unwrap().details.cases.unwrap().confirmation.unwrap().to_string();
