@@ -57,7 +57,11 @@ pub(super) fn render_page(view: &AgentView, now: Timestamp) -> String {
     section("COMPARED WITH STABLE", render_columns(&Vec::from_iter(view.metrics.iter().flat_map(comparison_rows))));
     let decisions: Vec<_> =
         view.decisions.iter().take(MAX_ROWS).map(|decision| decision_cells(view, decision, now)).collect();
-    let title = if view.has_history { "DECISIONS" } else { "LAST DECISION (--from-git shows the history)" };
+    let title = if view.has_history {
+        "DECISIONS"
+    } else {
+        "LAST DECISION (with a status branch, --from-git shows the history)"
+    };
     section(title, render_columns(&decisions));
     let last = view.status.current_rejection();
     let rejected = view.status.state.iter().flat_map(|state| state.rejected.iter().rev());

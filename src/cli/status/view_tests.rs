@@ -177,7 +177,7 @@ fn a_rollout_is_shown_with_its_steps_pods_and_times() {
       ▸ 3   pause 10m             2026-01-02 10:05:00 UTC   for 7m30s
         4   pause until resumed
 
-    LAST DECISION (--from-git shows the history)
+    LAST DECISION (with a status branch, --from-git shows the history)
       rolled-back support-pack 1.0.9: pod unhealthy   2026-01-01 09:00:00 UTC (25h ago)
 
     REJECTED CANDIDATES
@@ -404,7 +404,7 @@ fn an_agent_at_rest_says_why_its_candidate_does_not_start() {
                candidate not started: PromptPack prod/a not found
     stable     1.0.0, 2/2 pods ready
 
-    LAST DECISION (--from-git shows the history)
+    LAST DECISION (with a status branch, --from-git shows the history)
       rolled-back support-pack 1.0.9: pod unhealthy   2026-01-01 09:00:00 UTC (25h ago)
     ");
 }
