@@ -89,10 +89,7 @@ pub(super) fn plan(
     // 2. Add the templates to its rollout.
     let discovered = args.quality_gate.discover(&subject, AgentTests::Existing)?;
     let quality_gate = discovered.gate;
-    let answers = answers_template(
-        &quality_gate,
-        quality_gate.protocol.clone().or_else(|| known_protocol(&rollout, namespace, &objects)),
-    );
+    let answers = answers_template(&quality_gate, known_protocol(&rollout, namespace, &objects));
     let mut files = quality_gate.files(&rollout.steps);
     files.extend(answers.as_ref().map(QualityGate::file));
     let edited =
@@ -147,8 +144,13 @@ fn known_protocol(rollout: &Rollout, namespace: &str, objects: &[Arc<Object>]) -
     metrics.find_map(|metric| metric["provider"].get("conversation")).map(without_tests)
 }
 
-fn answers_template(quality_gate: &QualityGate, protocol: Option<Value>) -> Option<Object> {
-    let protocol = protocol.unwrap_or_default();
+/// `known` has the settings of the agent's present tests.
+fn answers_template(quality_gate: &QualityGate, known: Option<Value>) -> Option<Object> {
+    let known = known.unwrap_or_default();
+    let mut protocol = quality_gate.protocol.clone().unwrap_or_else(|| known.clone());
+    if known["compareResponses"] == false {
+        protocol["compareResponses"] = false.into();
+    }
     let rules = quality_gate.rules_metric(&protocol);
     let mut conversation = quality_gate.conversation(&protocol)?;
     compare_with_stable(&mut conversation);

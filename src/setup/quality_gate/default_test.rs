@@ -44,6 +44,8 @@ pub(crate) struct TriedCase {
     pub(crate) case: &'static DefaultCase,
     /// The error has no credentials.
     pub(crate) answers: Result<Vec<Answer>, String>,
+    /// Whether it got its answers only when no other case was running.
+    pub(crate) needed_retry: bool,
 }
 
 /// The [`DEFAULT_CASES`] that are written to the manifest.
@@ -51,6 +53,7 @@ pub(crate) struct DefaultTest {
     cases: Vec<&'static DefaultCase>,
     /// Whether stable has shown its memory, so that a case can assert it.
     has_memory: bool,
+    runs_one_at_a_time: bool,
 }
 
 impl DefaultCase {
@@ -77,18 +80,22 @@ impl TriedCase {
 
 impl DefaultTest {
     pub(crate) fn untried() -> Self {
-        Self { cases: DEFAULT_CASES.iter().collect(), has_memory: false }
+        Self { cases: DEFAULT_CASES.iter().collect(), has_memory: false, runs_one_at_a_time: false }
     }
 
     /// Rollouts would wait if both versions refused most cases, so it has only the answered ones.
     pub(crate) fn of_trial(trial: &[TriedCase]) -> Self {
         let cases = trial.iter().filter(|tried| tried.is_kept()).map(|tried| tried.case).collect();
-        Self { cases, has_memory: trial.iter().any(TriedCase::shows_memory) }
+        Self { cases, has_memory: trial.iter().any(TriedCase::shows_memory), runs_one_at_a_time: is_overloaded(trial) }
     }
 
-    /// The field `tests` of a `conversation`.
+    /// Its fields of a `conversation`.
     pub(crate) fn to_yaml(&self) -> String {
-        let mut lines = vec!["tests: # add real questions, at least three for each tool or source".to_owned()];
+        let mut lines = Vec::new();
+        if self.runs_one_at_a_time {
+            lines.push("concurrency: 1 # the app has failed requests that it got at the same time".to_owned());
+        }
+        lines.push("tests: # add real questions, at least three for each tool or source".to_owned());
         for case in &self.cases {
             lines.push(format!("  - description: {}", case.name));
             lines.push("    turns:".to_owned());
@@ -99,6 +106,16 @@ impl DefaultTest {
         }
         lines.join("\n")
     }
+}
+
+/// One error can be the vendor's.
+fn is_overloaded(trial: &[TriedCase]) -> bool {
+    trial.iter().filter(|tried| tried.needed_retry).count() > 1
+}
+
+/// Equal for all uses of one canned text, however short it is.
+pub(super) fn text_key(answers: &[Answer], message: &str) -> Option<String> {
+    stock_digest(answers, message, &[]).or_else(|| Some(answers.last()?.text.clone()))
 }
 
 /// Says which cases are left out, and which losses the others can show.
@@ -116,6 +133,9 @@ pub(crate) fn trial_notes(trial: &[TriedCase]) -> Vec<String> {
             counted(names.len(), "case"),
             names.join(", ")
         ));
+    }
+    if is_overloaded(trial) {
+        notes.push("the agent fails requests that arrive together, so the test sends one at a time".to_owned());
     }
     notes.extend(TestReach::of(trial).notes());
     notes
@@ -149,7 +169,7 @@ impl TestReach {
             for part in traits.parts.into_iter().filter(ResponsePart::is_guarded) {
                 *reach.parts.entry(part).or_default() += 1;
             }
-            if let Some(digest) = stock_digest(answers, tried.case.messages.last().unwrap_or(&""), &[]) {
+            if let Some(digest) = text_key(answers, tried.case.messages.last().unwrap_or(&"")) {
                 *texts.entry(digest).or_default() += 1;
             }
         }
@@ -213,9 +233,9 @@ impl TestReach {
         losses.push(
             match (has(PartKind::Tool), has(PartKind::List)) {
                 (false, false) => {
-                    "a lost tool or broken retrieval, because no response shows a call or a list of sources"
+                    "a lost tool or broken retrieval, because no answer shows a call or a list of sources"
                 }
-                (false, true) => "a lost tool, because no response shows a call",
+                (false, true) => "a lost tool, because no answer shows a call",
                 (true, _) => "a tool that fails while the app still answers, or that these messages do not reach",
             }
             .to_owned(),

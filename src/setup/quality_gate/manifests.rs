@@ -54,7 +54,7 @@ pub(crate) struct QuestionSet {
 impl QualityGate {
     pub(crate) fn guess_note(&self) -> Option<String> {
         let note = "the test is a guess, because no answer has confirmed its protocol; \
-                    correct it in the RolloutAnalysis, and try it with `serin eval` before you push";
+                    before you push, try it with `serin eval`, correct the RolloutAnalysis, and remove the messages that your app refuses";
         self.protocol.is_none().then(|| note.to_owned())
     }
 

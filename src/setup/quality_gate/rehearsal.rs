@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::{StreamExt as _, stream};
+use tokio::time::Instant;
 use uuid::Uuid;
 
-use super::default_test::{DEFAULT_CASES, TriedCase};
+use super::default_test::{DEFAULT_CASES, DefaultCase, TriedCase, text_key};
 use super::questions::DraftedQuestion;
 use crate::api::analysis::conversation::{Answer, TestCase, TestTurn};
 use crate::measure::conversation::{
@@ -20,13 +21,33 @@ const CONCURRENCY: usize = 4;
 /// After how many cases a note shows the progress.
 const PROGRESS_STEP: usize = 30;
 
-/// Sends each of the [`DEFAULT_CASES`] once.
+/// No default case starts after this time, because each one can take a whole timeout.
+const TIME_LIMIT: Duration = Duration::from_secs(150);
+
+/// If so many cases also fail alone, the load was not the cause.
+const FAILURES_ALONE: usize = 2;
+
+/// Sends the [`DEFAULT_CASES`] together, and then the unanswered ones alone.
 pub(crate) async fn try_default_cases(stable: &AgentEndpoint) -> Vec<TriedCase> {
-    let attempts = stream::iter(&DEFAULT_CASES).map(async |case| {
-        let answers = stable.all_answers(&case.turns()).await;
-        TriedCase { case, answers: answers.map_err(|why| without_controls(&one_line(&why))) }
-    });
-    attempts.buffered(CONCURRENCY).collect().await
+    let started = Instant::now();
+    let send = async |case: &DefaultCase| {
+        if started.elapsed() > TIME_LIMIT {
+            return Err("not sent, because the others took too long".to_owned());
+        }
+        stable.all_answers(&case.turns()).await.map_err(|why| without_controls(&one_line(&why)))
+    };
+    let attempts = stream::iter(&DEFAULT_CASES);
+    let attempts = attempts.map(async |case| TriedCase { case, answers: send(case).await, needed_retry: false });
+    let mut trial: Vec<TriedCase> = attempts.buffered(CONCURRENCY).collect().await;
+    let mut failures = 0;
+    for tried in trial.iter_mut().filter(|tried| tried.answers.is_err()) {
+        match send(tried.case).await {
+            Ok(answers) => *tried = TriedCase { case: tried.case, answers: Ok(answers), needed_retry: true },
+            Err(_) if failures + 1 == FAILURES_ALONE => break,
+            Err(_) => failures += 1,
+        }
+    }
+    trial
 }
 
 /// The cases that stable has answered so far.
@@ -68,12 +89,15 @@ impl Rehearsal {
         });
         let mut attempts = attempts.buffered(CONCURRENCY).enumerate();
         let mut texts = BTreeSet::new();
+        let mut canned_texts = BTreeSet::new();
         let mut refused = Vec::new();
         while let Some((index, attempt)) = attempts.next().await {
             match attempt {
                 Ok(answers) => {
                     self.count(&answers);
                     texts.extend(answers.last().map(|answer| answer.text.clone()));
+                    canned_texts
+                        .insert(text_key(&answers, questions[index].messages.last().map_or("", String::as_str)));
                 }
                 Err(why) => {
                     self.has_errors = true;
@@ -89,6 +113,12 @@ impl Rehearsal {
         if texts.len() == 1 {
             let why = "the agent gives the same answer to all questions; check its model and the test's request";
             return Err(why.to_owned());
+        }
+        if canned_texts.len() == 1 {
+            (self.note)(
+                "warning: the answers differ only in numbers and IDs, so they may be one error message; \
+                 check the agent's model and the test's request",
+            );
         }
         for (question, why) in &refused {
             (self.note)(&format!("left out {:?}: {why}", question.messages[0]));

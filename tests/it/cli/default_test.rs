@@ -9,6 +9,7 @@ use tempfile::TempDir;
 use super::detection::LoggedApp;
 use super::init::repository;
 use super::program::{in_clone, run};
+use crate::support::shoe_shop::ShoeShop;
 
 type Respond = fn(&[String], &str) -> (u16, String);
 
@@ -151,7 +152,7 @@ fn it_asserts_no_memory_and_promises_no_part_that_the_app_lacks() {
 it can miss:
   - wrong or worse answers, which need assertions or a judge
   - answers that are cut off, unless your app returns the model's `finish_reason`
-  - a lost tool or broken retrieval, because no response shows a call or a list of sources
+  - a lost tool or broken retrieval, because no answer shows a call or a list of sources
 ";
     assert!(generated.notes.contains(named), "{}", generated.notes);
     assert!(generated.manifest().contains("description: memory") && !generated.manifest().contains("assert:"));
@@ -159,12 +160,44 @@ it can miss:
 
 #[test]
 fn an_app_with_one_refusal_gets_a_request_for_real_questions() {
-    let generated = Generated::for_app(|_, request| {
-        assistant(request, |response| edit_text(response, |_| "I can only help with shoes.".to_owned()))
+    let apps: [Respond; 2] = [
+        |_, request| assistant(request, |response| edit_text(response, |_| "I can only help with shoes.".to_owned())),
+        |_, request| assistant(request, |response| edit_text(response, |_| "No.".to_owned())),
+    ];
+    for app in apps {
+        let notes = Generated::for_app(app).notes;
+        assert!(notes.contains("warning: different messages get the same text"), "{notes}");
+        assert!(notes.contains("add real questions") && !notes.contains("gives one text to most"), "{notes}");
+    }
+}
+
+#[test]
+fn cases_that_get_an_answer_only_alone_stay_and_run_one_at_a_time() {
+    // Refuses the first try of the four lookups.
+    let generated = Generated::for_app(|earlier, request| {
+        let is_lookup = request.contains("document") || request.contains("knowledge");
+        if is_lookup && !earlier.iter().any(|old| old == request) { (409, String::new()) } else { stable(&[], request) }
     });
-    let notes = &generated.notes;
-    assert!(notes.contains("warning: different messages get the same text") && notes.contains("add real questions"));
-    assert!(!notes.contains("gives one text to most messages"), "{notes}");
+    assert!(generated.notes.contains("one at a time") && !generated.notes.contains("left out"), "{}", generated.notes);
+    assert!(generated.manifest().contains("concurrency: 1") && generated.manifest().contains("description: policy"));
+    assert!(!Generated::for_app(stable).manifest().contains("concurrency"));
+}
+
+#[test]
+fn a_judge_keeps_the_comparison_off_and_its_questions_reveal_an_apology() {
+    let generated = Generated::for_app(|earlier, request| {
+        let (status, body) = assistant(request, |response| edit_text(response, |_| "Sorry, request ID.".to_owned()));
+        (status, body.replace("ID.", &format!("r{}", earlier.len())))
+    });
+    let file = generated.directory.path().join("deploy/serin-agent.yaml");
+    fs::write(file, generated.manifest().replace("compareResponses: true", "compareResponses: false")).unwrap();
+    let shop = ShoeShop::start();
+    let judge = ["--judge-url", &shop.url(1, "judge"), "--judge-model=script", "--purpose=Shoes"];
+    let (code, notes) =
+        generated.serin(&[&["init", "--agent=assistant", "--url", &url(&generated.app)], &judge[..]].concat());
+    assert!(code == 0 && notes.contains("they may be one error message"), "{notes}");
+    let answers = fs::read_to_string(generated.directory.path().join("deploy/assistant-answers.yaml")).unwrap();
+    assert!(answers.contains("compareResponses: false"), "{answers}");
 }
 
 #[test]

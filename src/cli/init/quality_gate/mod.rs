@@ -35,6 +35,10 @@ pub(super) use protocol::RunningApp;
 pub(super) use trial::PendingTrial;
 use trial::try_default_test;
 
+/// What the agent gets after it has answered, for the user's consent.
+const DETECTION_MESSAGES: &str = "a few messages that test its answers and its memory";
+const DEFAULT_TEST_MESSAGES: &str = "about twenty general messages, some of which ask it to use its read-only tools";
+
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Analyses")]
 #[command(group = clap::ArgGroup::new("any_judge").args(["judge", "judge_url"]).multiple(true))]
@@ -139,13 +143,13 @@ impl QualityGateArgs {
     pub(super) fn discover(&self, subject: &TestSubject<'_>, tests: AgentTests) -> Result<DiscoveredGate, Failure> {
         let search = QualityGateSearch::new(self, subject);
         let runtime = single_thread_runtime()?;
-        let mut stable = runtime.block_on(search.protocol())?;
+        let tries_default_test = tests == AgentTests::None && !self.has_judge();
+        let further = if tries_default_test { DEFAULT_TEST_MESSAGES } else { DETECTION_MESSAGES };
+        let mut stable = runtime.block_on(search.protocol(further))?;
         let protocol = stable.as_ref().map(|stable| stable.detected.fields.clone());
         let keeps_conversations = stable.as_ref().is_some_and(|stable| stable.detected.keeps_conversations);
         let default_test = match &mut stable {
-            Some(stable) if tests == AgentTests::None && !self.has_judge() => {
-                runtime.block_on(try_default_test(stable))?
-            }
+            Some(stable) if tries_default_test => runtime.block_on(try_default_test(stable))?,
             Some(_) | None => DefaultTest::untried(),
         };
         let agent = subject.agent.clone();

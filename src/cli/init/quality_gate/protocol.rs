@@ -117,14 +117,15 @@ fn choose_api(labels: &[String]) -> Result<Option<usize>, String> {
 }
 
 impl QualityGateSearch<'_> {
-    /// `None`: the agent was not reached, or no guess has worked.
-    pub(super) async fn protocol(&self) -> Result<Option<StableAgent>, Failure> {
+    /// `None`: the agent was not reached, or no guess has worked. `further` describes the messages
+    /// that follow the first answer.
+    pub(super) async fn protocol(&self, further: &str) -> Result<Option<StableAgent>, Failure> {
         let example = self.example()?;
         let requests = match example {
             Some(_) => format!("{MESSAGE:?} in the format of the curl command"),
             None => format!("requests for its models and routes, {MESSAGE:?} in several formats until it answers"),
         };
-        let plan = format!("{requests}, and about twenty general messages that test its answers, lookups and memory");
+        let plan = format!("{requests}, and {further}");
         let Some(mut reached) = self.reach(example.as_ref(), &plan).await? else {
             if example.is_some() {
                 return Err(usage("--curl has to send messages, so nothing was written").hint("add --yes, or --url"));

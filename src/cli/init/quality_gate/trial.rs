@@ -19,6 +19,7 @@ use crate::cli::init::plan::update;
 use crate::cli::output::print_note;
 use crate::ids::AgentKey;
 use crate::measure::HttpMetricSource;
+use crate::measure::conversation::Respondent as _;
 use crate::object::{Kind, Object, ObjectKey, items};
 use crate::setup::files::{edit_object, file_with, plain_objects, yaml_files};
 use crate::setup::quality_gate::default_test::{DEFAULT_CASES, DefaultTest, trial_notes};
@@ -32,13 +33,15 @@ const NOT_TRIED: &str = "note: the drafts were not tried on the agent; try them 
 
 /// The consent to the detection covers these messages, because no model has written them.
 pub(super) async fn try_default_test(stable: &mut StableAgent) -> Result<DefaultTest, Failure> {
-    print_note(&format!("trying {} on the agent", counted(DEFAULT_CASES.len(), "test conversation")));
-    let trial = try_default_cases(&stable.detected.endpoint().map_err(usage)?).await;
+    let cases = counted(DEFAULT_CASES.len(), "test conversation");
+    print_note(&format!("trying {cases} on the agent, which can take a few minutes"));
+    let endpoint = stable.detected.endpoint().map_err(usage)?;
+    let trial = try_default_cases(&endpoint).await;
     for note in trial_notes(&trial) {
-        print_note(&note);
+        print_note(&endpoint.mask(&note));
     }
     if let Some(pod) = &mut stable.pod {
-        pod.report_restart(trial.iter().any(|tried| tried.answers.is_err())).await;
+        pod.report_restart(trial.iter().any(|tried| tried.answers.is_err() || tried.needed_retry)).await;
     }
     Ok(DefaultTest::of_trial(&trial))
 }
