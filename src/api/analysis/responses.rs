@@ -205,7 +205,7 @@ impl fmt::Display for ConfirmedLoss {
         }
         write!(f, ", as in case \"{}\"", self.example)?;
         f.write_str(match self.clue {
-            Some(LossClue::OneText) => "; it gives one text in those cases, which can be an error message",
+            Some(LossClue::OneText) => "; those cases all get the same text, so check the logs for an error",
             Some(LossClue::UnfinishedText) => "; most of those answers end within a sentence, so check the token limit",
             None => "",
         })

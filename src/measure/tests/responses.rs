@@ -102,7 +102,7 @@ async fn a_lost_part_points_at_an_error_message_or_at_the_token_limit() {
     let releases: [(Script, Script, &str); 3] = [
         (with_block, |topic| with_text(topic, "The TOPIC is"), "within a sentence, so check the token limit"),
         (with_block, |topic| with_text(topic, "The TOPIC is an animal with a long story."), "the ant?\""),
-        (with_sources, |topic| if topic < 3 { with_text(0, "Sorry, no.") } else { good(topic) }, "an error message"),
+        (with_sources, |topic| if topic < 3 { with_text(0, "Sorry, no.") } else { good(topic) }, "logs for an error"),
     ];
     for (stable, candidate, end) in releases {
         let agent = comparing(&app(candidate).await, &app(stable).await, "", &json!({}));
