@@ -57,7 +57,7 @@ fn the_quickstart_has_four_versions_of_its_pack() {
 #[test]
 fn the_manifests_in_the_documentation_are_valid() {
     let pages = [
-        "README.md",
+        "docs/guides/in-place.md",
         "docs/guides/follow.md",
         "docs/guides/traffic.md",
         "docs/guides/own-container.md",
