@@ -124,6 +124,13 @@ pub(crate) fn stock_digest(answers: &[Answer], message: &str, other: &[Answer]) 
     (kept.len() >= MIN_STOCK_BYTES).then(|| short_hash(kept.as_bytes()))
 }
 
+/// The digest of a text that is too short for [`stock_digest`]. It counts as canned only for a
+/// version that gives it to most messages.
+pub(crate) fn short_digest(answers: &[Answer], message: &str, other: &[Answer]) -> Option<String> {
+    let text = last_text(answers).filter(|text| ![AWAITS_APPROVAL, NO_TEXT].contains(text))?;
+    stock_digest(answers, message, other).is_none().then(|| short_hash(text.trim().as_bytes()))
+}
+
 pub(crate) fn ends_within_sentence(answers: &[Answer]) -> bool {
     last_text(answers).is_some_and(|text| text.trim_end().ends_with(|last: char| last.is_alphanumeric() || last == ','))
 }

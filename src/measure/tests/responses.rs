@@ -105,14 +105,18 @@ async fn a_lost_part_points_at_an_error_message_or_at_the_token_limit() {
         (with_sources, |topic| if topic < 3 { with_text(0, "Sorry, no.") } else { good(topic) }, "logs for an error"),
     ];
     for (stable, candidate, end) in releases {
-        let agent = comparing(&app(candidate).await, &app(stable).await, "", &json!({}));
-        let observed = match agent.observe().await {
-            Err(why) if why.contains(PAUSE) => agent.observe().await,
-            first => first,
-        };
-        let sentence = observed.unwrap().details.cases.unwrap().confirmation.unwrap().to_string();
+        let sentence = compare(&app(candidate).await, &app(stable).await).await.to_string();
         assert!(sentence.contains("has lost the") && sentence.ends_with(end), "{sentence}");
     }
+}
+
+#[tokio::test]
+async fn a_short_refusal_may_become_longer_but_short_labels_must_not_become_one_text() {
+    let refusing = app(|topic| with_text(topic, "Sorry, I can only help with shoes.")).await;
+    assert_eq!(loss(&compare(&refusing, &app(|topic| with_text(topic, "No.")).await).await), None);
+
+    let classifier = app(|topic| with_text(topic, if topic < 5 { "yes" } else { "no" })).await;
+    assert_eq!(loss(&compare(&refusing, &classifier).await).as_deref(), Some("gives one text to most messages"));
 }
 
 #[tokio::test]

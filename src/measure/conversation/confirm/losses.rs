@@ -165,11 +165,11 @@ impl TryLedger {
         let first = BTreeMap::from_iter(
             self.records.iter().filter_map(|(number, record)| Some((*number, &record.responses.first()?.candidate))),
         );
-        let stock = frequent(first.values().flat_map(|response| &response.text), MIN_CASES);
+        let stock = canned_texts(&Vec::from_iter(first.values().copied()));
         let mut remembered = RememberedResponses::default();
-        for (number, VersionResponse { traits, text, .. }) in first {
-            let mut traits = traits.clone();
-            traits.has_stock_text = text.as_ref().is_some_and(|text| stock.contains(text));
+        for (number, response) in first {
+            let mut traits = response.traits.clone();
+            traits.has_stock_text = response.has_text_in(&stock);
             remembered.add(&ids[number], &traits);
         }
         remembered
@@ -201,13 +201,23 @@ fn frequent<'a, T: Ord + Clone + 'a>(values: impl Iterator<Item = &'a T>, times:
 
 /// The digest of the text that the candidate gives in most cases.
 fn majority_text(first: &[&ResponsePair]) -> Option<String> {
-    let most = MIN_CASES.max(first.len() / 2 + 1);
-    frequent(first.iter().flat_map(|pair| &pair.candidate.text), most).pop_first()
+    frequent(first.iter().flat_map(|pair| &pair.candidate.text), most_of(first.len())).pop_first()
+}
+
+fn most_of(cases: usize) -> usize {
+    MIN_CASES.max(cases / 2 + 1)
+}
+
+/// The digests of the texts that a good version gives regardless of the message.
+fn canned_texts(responses: &[&VersionResponse]) -> BTreeSet<String> {
+    let mut texts = frequent(responses.iter().flat_map(|response| &response.text), MIN_CASES);
+    texts.extend(frequent(responses.iter().flat_map(|response| &response.short_text), most_of(responses.len())));
+    texts
 }
 
 fn one_text(first: &[&ResponsePair]) -> Option<SuspectedLoss> {
     let own = majority_text(first)?;
-    let mut stock_texts = frequent(first.iter().flat_map(|pair| &pair.stable).flat_map(|it| &it.text), MIN_CASES);
+    let mut stock_texts = canned_texts(&Vec::from_iter(first.iter().flat_map(|pair| &pair.stable)));
     stock_texts.insert(own);
     let suspected = SuspectedLoss { loss: Loss::OneText, stock_texts };
     (first.iter().filter(|pair| suspected.shows_in(pair)).count() >= MIN_CASES).then_some(suspected)

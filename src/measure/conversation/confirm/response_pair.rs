@@ -5,13 +5,15 @@ use std::collections::BTreeSet;
 use crate::api::analysis::conversation::{Answer, TestCase};
 use crate::api::analysis::responses::{Loss, ResponseTraits};
 use crate::measure::conversation::CaseResult;
-use crate::measure::conversation::text_traits::{ends_within_sentence, stock_digest, traits_of};
+use crate::measure::conversation::text_traits::{ends_within_sentence, short_digest, stock_digest, traits_of};
 
 #[derive(Clone)]
 pub(super) struct VersionResponse {
     pub(super) traits: ResponseTraits,
     /// See [`stock_digest`].
     pub(super) text: Option<String>,
+    /// See [`short_digest`].
+    pub(super) short_text: Option<String>,
     pub(super) is_unfinished: bool,
 }
 
@@ -39,6 +41,12 @@ pub(super) struct LossTry {
     pub(super) stable_passes: bool,
 }
 
+impl VersionResponse {
+    pub(super) fn has_text_in(&self, digests: &BTreeSet<String>) -> bool {
+        self.text.iter().chain(&self.short_text).any(|digest| digests.contains(digest))
+    }
+}
+
 impl ResponsePair {
     /// `None`: the candidate has not answered.
     pub(super) fn of(case: &TestCase, result: &CaseResult, remembered: Option<&ResponseTraits>) -> Option<Self> {
@@ -46,12 +54,17 @@ impl ResponsePair {
         let response = |own: &[Answer], other: &[Answer]| VersionResponse {
             traits: traits_of(own),
             text: stock_digest(own, message, other),
+            short_text: short_digest(own, message, other),
             is_unfinished: ends_within_sentence(own),
         };
         let of_candidate = &result.candidate.answers;
         let of_stable = result.stable_attempt().filter(|attempt| attempt.is_answered()).map(|it| &it.answers[..]);
-        let remembered =
-            remembered.map(|traits| VersionResponse { traits: traits.clone(), text: None, is_unfinished: false });
+        let remembered = remembered.map(|traits| VersionResponse {
+            traits: traits.clone(),
+            text: None,
+            short_text: None,
+            is_unfinished: false,
+        });
         let pair = Self {
             candidate: response(of_candidate, of_stable.unwrap_or_default()),
             stable: of_stable.map(|answers| response(answers, of_candidate)).or(remembered),
@@ -92,7 +105,7 @@ impl SuspectedLoss {
         let passes = |version: &VersionResponse| match &self.loss {
             Loss::Approval(tool) => !version.traits.has_run(tool) || !stable.traits.awaited.contains(tool),
             Loss::OneText => {
-                let is_stock = version.text.as_ref().is_some_and(|text| self.stock_texts.contains(text));
+                let is_stock = version.has_text_in(&self.stock_texts);
                 !is_stock && !version.traits.has_stock_text
             }
             Loss::CutOff => !version.traits.is_cut_off,
