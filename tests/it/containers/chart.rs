@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::support::cluster;
 use super::support::installation::Installation;
 use super::support::outside::{BROKEN_MODEL, assert_none_failed, read_answer};
+use super::support::{cluster, with_one_case};
 use crate::cli::program::serin_in;
 use crate::support::helm::{create_with_worker, rename_source};
 use crate::support::site::AGENT;
@@ -79,11 +79,8 @@ async fn a_release_of_helm_is_handed_over_guarded_and_given_back_without_a_faile
     let output = serin_in(site.clone.directory(), &["init", "--namespace", &site.namespace]);
     assert_eq!(output.code, 0, "{}{}", output.stdout, output.stderr);
     let next_steps = output.stdout;
-    let manifests = site
-        .clone
-        .read(MANIFESTS)
-        .replace("duration: 1m", "duration: 5s")
-        .replace(r"regex, value: '\S'", "not-icontains, value: voucher");
+    let manifests = with_one_case(&site.clone.read(MANIFESTS), "{ type: not-icontains, value: voucher }")
+        .replace("duration: 1m", "duration: 5s");
     let manifests =
         manifests.replacen("metadata:\n", "metadata:\n  annotations: {serin.dev/registration-delay: 2s}\n", 1);
     site.clone.push_file(MANIFESTS, &manifests, "roll out with Serin");

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::support::cluster;
 use super::support::installation::Installation;
 use super::support::outside::{assert_none_failed, read_answer};
+use super::support::{cluster, with_one_case};
 use crate::cli::program::serin_in;
 use crate::support::site::AGENT;
 
@@ -92,11 +92,8 @@ async fn a_release_of_helm_joins_is_guarded_and_leaves_without_a_failed_request(
         0,
         "Set `replicas` in assistant/values.yaml to 0",
     );
-    let manifests = site
-        .clone
-        .read(&agent)
-        .replace("duration: 1m", "duration: 3s")
-        .replace(r"regex, value: '\S'", "not-icontains, value: voucher");
+    let manifests = with_one_case(&site.clone.read(&agent), "{ type: not-icontains, value: voucher }")
+        .replace("duration: 1m", "duration: 3s");
     site.clone.push_file(&agent, &manifests, "guard the assistant");
     site.install_as_init_says();
     serin(&["wait", "--timeout=4m"], 0, "not guarded");

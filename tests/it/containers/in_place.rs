@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::support::cluster;
 use super::support::installation::Installation;
 use super::support::outside::assert_none_failed;
+use super::support::{cluster, with_one_case};
 use crate::cli::program::serin_in;
 use crate::support::site::AGENT;
 
@@ -70,7 +70,8 @@ async fn a_stateful_set_gets_verdicts_without_a_push_or_a_permission_to_write_it
     app.serin("init --follow CLUSTER", 3, "--in-place");
     app.serin("init --follow --in-place --yes CLUSTER", 0, "users get each release first");
     assert!(site.clone.read(".serin-values.yaml").contains("writeWorkloads: false"));
-    app.edit(&app.agent_file(), r"regex, value: '\S'", "not-icontains, value: voucher");
+    let manifests = with_one_case(&site.clone.read(&app.agent_file()), "{ type: not-icontains, value: voucher }");
+    site.clone.push_file(&app.agent_file(), &manifests, "forbid vouchers");
     site.install_as_init_says();
     app.verdict(0, "users get image own-agent:1.0.0");
 

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use super::support::cluster::{self, pod_spec};
 use super::support::installation::Installation;
 use super::support::outside::assert_none_failed;
+use super::support::with_one_case;
 use crate::cli::program::serin_in;
 use crate::support::process::{self, Running};
 
@@ -81,7 +82,7 @@ async fn two_commands_catch_a_bad_prompt_behind_a_login_and_leave_nothing() {
     let file = format!("serin/{namespace}/assistant.yaml");
     let generated = site.clone.read(&file);
     assert!(!generated.contains("hush"));
-    site.clone.write(&file, &generated.replace(r"\S", "5 days"));
+    site.clone.write(&file, &with_one_case(&generated, "{ type: regex, value: 5 days }"));
 
     // 2. Each version gets its verdict.
     serin(&eval("at once"), 2, "add --yes");

@@ -15,3 +15,11 @@ pub(crate) mod outside;
 pub(crate) mod prometheus;
 pub(crate) mod registry;
 pub(crate) mod traefik;
+
+/// The file of `serin init` with one case instead of the generated ones. The mock model gives one
+/// text to all messages, which would add the wait for an outage to each rejection.
+pub(crate) fn with_one_case(generated: &str, assertion: &str) -> String {
+    let (start, cases) = generated.split_once("          tests:").unwrap();
+    assert!(!cases.contains("---"), "{generated}");
+    format!("{start}          tests:\n            - turns: [{{ message: Hello!, assert: [{assertion}] }}]\n")
+}

@@ -13,6 +13,7 @@ use crate::cli::program::{Output, serin_in};
 use crate::containers::support::cluster::{self, Namespace};
 use crate::containers::support::installation::Installation;
 use crate::containers::support::registry::Registry;
+use crate::containers::support::with_one_case;
 use crate::support::site::AGENT;
 
 const VALUES: &str = "assistant/values.yaml";
@@ -117,7 +118,7 @@ impl Twins {
         assert!(self.manifests.contains("revertPaths: []"), "{}", self.manifests);
         self.manifests = self.manifests.replace("revertPaths: []", &format!("revertPaths: [{AGENT}]"));
         let forbidden = "{ type: not-icontains, value: five }";
-        self.manifests = self.manifests.replace(r"{ type: regex, value: '\S' }", forbidden);
+        self.manifests = with_one_case(&self.manifests, forbidden);
         let case = format!("            - turns: [{{ message: {message}, assert: [{forbidden}] }}]\n");
         self.manifests += &case;
         self.set_pace(Pace::Generated).await;
