@@ -151,47 +151,28 @@ pub(super) fn check_stream_ends(cases: &mut [CaseReport]) -> Option<&'static str
 
 impl CaseReport {
     pub(super) fn new(case: &TestCase, result: Result<CaseResult, String>) -> Self {
-        let name = case.name.clone();
-        let required = case.is_required;
-        let messages = case.turns.iter().map(|turn| turn.message.clone()).collect();
-        let is_compared = case.turns.iter().any(|turn| turn.is_compared);
-        match result {
-            Ok(CaseResult { candidate, stable, judged, warnings }) => {
-                let agent = match &judged {
-                    Some(pair) if pair.is_ungraded() => AttemptReport {
-                        result: EvalResult::Skipped,
-                        ..AttemptReport::new(Err(pair.reason().to_owned()))
-                    },
-                    Some(_) | None => AttemptReport::new(Ok(candidate)),
-                };
-                let baseline = stable.map(AttemptReport::new);
-                Self {
-                    name,
-                    required,
-                    messages,
-                    repeats: None,
-                    agent,
-                    baseline,
-                    pairwise: judged,
-                    warnings,
-                    is_compared,
-                }
+        let with_agent = |agent: AttemptReport| Self {
+            name: case.name.clone(),
+            required: case.is_required,
+            messages: case.turns.iter().map(|turn| turn.message.clone()).collect(),
+            repeats: None,
+            agent,
+            baseline: None,
+            pairwise: None,
+            warnings: Vec::new(),
+            is_compared: case.turns.iter().any(|turn| turn.is_compared),
+        };
+        let CaseResult { candidate, stable, judged, warnings } = match result {
+            Ok(result) => result,
+            Err(why) => return with_agent(AttemptReport::new(Err(why))),
+        };
+        let agent = match &judged {
+            Some(pair) if pair.is_ungraded() => {
+                AttemptReport { result: EvalResult::Skipped, ..AttemptReport::new(Err(pair.reason().to_owned())) }
             }
-            Err(why) => {
-                let agent = AttemptReport::new(Err(why));
-                Self {
-                    name,
-                    required,
-                    messages,
-                    repeats: None,
-                    agent,
-                    baseline: None,
-                    pairwise: None,
-                    warnings: Vec::new(),
-                    is_compared,
-                }
-            }
-        }
+            Some(_) | None => AttemptReport::new(Ok(candidate)),
+        };
+        Self { baseline: stable.map(AttemptReport::new), pairwise: judged, warnings, ..with_agent(agent) }
     }
 
     /// Fails a case that has passed, if there is a reason.
