@@ -134,7 +134,7 @@ impl ContentsReader {
                     let own_type = types_of(value).next().filter(|_| GENERIC_NAMES.contains(&name.as_str()));
                     let name = own_type.unwrap_or(name);
                     let kind = if is_diagnostic(name) { PartKind::Field } else { kind };
-                    // Such as `tool_call_error`, which only a nested object has.
+                    // Reports error flags at any depth, such as `tool_call_error`.
                     if inner == true && is_diagnostic(name) {
                         add_part(&mut self.traits, PartKind::Field, name);
                     }

@@ -16,8 +16,8 @@ pub(crate) struct DefaultCase {
     recalls: Option<&'static str>,
 }
 
-/// They fit any app, and order no change. A lost tool or source shows only if [`MIN_CASES`] reach
-/// it, so several messages ask for each. The first one also checks whether stable answers.
+/// These messages fit any app, and never ask it to change data. A loss needs [`MIN_CASES`] cases,
+/// so several ask for tools and for sources. Rollouts also check stable with the first message.
 pub(crate) static DEFAULT_CASES: [DefaultCase; 12] = [
     DefaultCase::new("greeting", &[MESSAGE]),
     DefaultCase::new("getting started", &["What do your documents say about getting started?"]),
@@ -83,7 +83,7 @@ impl DefaultTest {
         Self { cases: DEFAULT_CASES.iter().collect(), has_memory: false, runs_one_at_a_time: false }
     }
 
-    /// Rollouts would wait if both versions refused most cases, so it has only the answered ones.
+    /// Keeps only the answered cases, because a rollout waits if both versions refuse most cases.
     pub(crate) fn of_trial(trial: &[TriedCase]) -> Self {
         let cases = trial.iter().filter(|tried| tried.is_kept()).map(|tried| tried.case).collect();
         Self { cases, has_memory: trial.iter().any(TriedCase::shows_memory), runs_one_at_a_time: is_overloaded(trial) }
@@ -108,7 +108,7 @@ impl DefaultTest {
     }
 }
 
-/// One error can be the vendor's.
+/// Whether concurrent requests make the app fail. A single failure can come from the vendor.
 fn is_overloaded(trial: &[TriedCase]) -> bool {
     trial.iter().filter(|tried| tried.needed_retry).count() > 1
 }
