@@ -55,6 +55,22 @@ async fn a_burst_loses_no_comparison() {
 }
 
 #[tokio::test]
+async fn a_comparison_that_is_lost_without_the_burst_does_not_wait() {
+    for status in ["200 OK", "500 Down"] {
+        let candidate = TestServer::start(None, move |request| match case_number(request) {
+            0..3 => json_response(status, &json!({"choices": [{"message": {"content": "rude to all"}}]})),
+            number => completion(&format!("rude {number}")),
+        });
+        let (candidate, judge) = (candidate.await, judge(|_, first| choice(!first.starts_with("rude"))).await);
+        let stable = TestServer::start(None, |request| completion(&format!("right {}", case_number(request)))).await;
+        let mut agent = without_users(compared(20, [&candidate, &stable, &judge]));
+        agent.request.query.confirm = Some(true);
+        agent.request.query.compare_responses = Some(true);
+        assert_eq!(agent.observe().await.unwrap().details.pairwise.unwrap().tally.losses, 20, "{status}");
+    }
+}
+
+#[tokio::test]
 async fn a_candidate_that_keeps_failing_is_rejected_after_one_pause() {
     for every in [1, 3] {
         let count = AtomicUsize::new(0);

@@ -8,14 +8,11 @@ use super::case_record::CaseRecord;
 use super::ledger::{TryLedger, without_prefix};
 use super::losses::LossStanding;
 use crate::api::analysis::confirm::{CaseFinding, ExcessMisses};
-use crate::api::analysis::pairwise::PairOutcome;
+use crate::measure::conversation::{FailedAnswers, PairwiseTask, sum_up_pairs};
 use crate::text::counted;
 
 /// Most faults of a vendor and most windows of a rate limit end within a minute.
 pub(crate) const OUTAGE_WAIT: Duration = Duration::from_secs(60);
-
-/// A lost comparison stands if fewer than one loss in so many is a missing answer.
-const LOSSES_PER_FORFEIT: usize = 10;
 
 /// What happens if the candidate fails for missing answers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,8 +24,8 @@ pub(crate) enum ErrorBursts {
 
 /// What the measurement holds against the candidate, besides its tries.
 #[derive(Clone, Copy)]
-pub(super) struct OtherFindings {
-    pub(super) has_lost_comparison: bool,
+pub(super) struct OtherFindings<'a> {
+    pub(super) lost_comparison: Option<PairwiseTask<'a>>,
     pub(super) throttling: Option<ExcessMisses>,
 }
 
@@ -41,7 +38,7 @@ pub(super) struct Burst {
 impl TryLedger {
     /// Discards the cases with missing answers or refusals, if the candidate fails only because of
     /// them. It does so once in a measurement.
-    pub(super) fn discard_burst(&mut self, others: OtherFindings) -> Option<Burst> {
+    pub(super) fn discard_burst(&mut self, others: OtherFindings<'_>) -> Option<Burst> {
         let is_hit = |record: &CaseRecord| {
             let is_throttled = others.throttling.is_some() && record.tries.iter().any(|tried| tried.was_refused);
             record.may_repeat && (is_throttled || record.tries.iter().any(|tried| !tried.candidate.is_answer()))
@@ -49,11 +46,11 @@ impl TryLedger {
         let mut with_stock_text = self.with_stock_text();
         with_stock_text.retain(|number| self.records[number].may_repeat);
         let numbers = &self.numbers_where(is_hit) | &with_stock_text;
-        let fails = others.has_lost_comparison || others.throttling.is_some() || self.has_failure();
+        let fails = others.lost_comparison.is_some() || others.throttling.is_some() || self.has_failure();
         if self.has_paused || numbers.is_empty() || !fails {
             return None;
         }
-        if others.has_lost_comparison && with_stock_text.is_empty() && !self.has_many_forfeits(&numbers) {
+        if others.lost_comparison.is_some_and(|task| self.loses_without(&numbers, task)) {
             return None;
         }
         let discarded = Vec::from_iter(numbers.iter().filter_map(|number| self.records.remove_entry(number)));
@@ -82,9 +79,10 @@ impl TryLedger {
         has_loss || self.records.values().any(fails) || self.excess().is_some()
     }
 
-    fn has_many_forfeits(&self, numbers: &BTreeSet<usize>) -> bool {
-        let losses = self.judged.values().filter(|pair| pair.outcome == PairOutcome::Loss);
-        let forfeits = self.judged.iter().filter(|(number, pair)| numbers.contains(number) && pair.lacks_candidate());
-        forfeits.count() * LOSSES_PER_FORFEIT >= losses.count()
+    /// Whether the other cases are enough to lose the comparison.
+    fn loses_without(&self, numbers: &BTreeSet<usize>, task: PairwiseTask<'_>) -> bool {
+        let others = self.judged.iter().filter(|(number, _)| !numbers.contains(number));
+        let pairs = Vec::from_iter(others.map(|(_, pair)| pair.clone()));
+        sum_up_pairs(&pairs, task.settings.verdict, FailedAnswers::Omitted).is_worse()
     }
 }

@@ -116,7 +116,8 @@ impl ConfirmedRun<'_> {
         }
 
         // 3. The result. Only a pass needs further evidence.
-        self.pause_after_burst(OtherFindings { has_lost_comparison: has_lost, throttling: log.refusals.excess() })?;
+        let lost_comparison = self.runner.pairwise().filter(|_| has_lost);
+        self.pause_after_burst(OtherFindings { lost_comparison, throttling: log.refusals.excess() })?;
         self.ledger().settle_losses()?;
         let confirmation = self.ledger().confirmation(log.refusals.excess());
         // The judge's opinion of an apology would distract from the cause.
@@ -156,7 +157,7 @@ impl ConfirmedRun<'_> {
     }
 
     /// Ends the attempt if an outage could be the only reason to reject the candidate.
-    fn pause_after_burst(&self, others: OtherFindings) -> Result<(), ConfirmError> {
+    fn pause_after_burst(&self, others: OtherFindings<'_>) -> Result<(), ConfirmError> {
         if self.bursts == ErrorBursts::Counted || self.ledger().needs_stable(self.is_stable_optional) {
             return Ok(());
         }
