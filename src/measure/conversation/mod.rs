@@ -107,7 +107,7 @@ pub(crate) use reachability::{ServerWait, WatchedVersion};
 pub(crate) use rounds::CaseRounds;
 pub(crate) use runner::{CaseAttempt, CaseLog, CaseResult, CaseRunner, Comparison, TryKind};
 pub(crate) use simulated_user::CaseScript;
-pub(crate) use text_traits::{stock_digest, traits_of};
+pub(crate) use text_traits::{TextDigest, traits_of};
 pub(super) use throttling::RequestCounts;
 
 /// How many conversations of one namespace run at the same time. Each one needs a file descriptor.

@@ -112,23 +112,27 @@ fn markdown_in(line: &str) -> impl Iterator<Item = &'static str> {
     found.into_iter().filter(|(_, is_found)| *is_found).map(|(name, _)| name)
 }
 
-/// A digest that is equal for all uses of one canned message. It ignores an echo of the `message`,
-/// and request IDs and times. A number that the `other` version also gives is no ID.
-/// `None`: the text cannot be such a message.
-pub(crate) fn stock_digest(answers: &[Answer], message: &str, other: &[Answer]) -> Option<String> {
-    let text = last_text(answers).filter(|text| ![AWAITS_APPROVAL, NO_TEXT].contains(text))?;
-    let facts = BTreeSet::from_iter(words(last_text(other).unwrap_or_default()));
-    let own = text.replacen(message, "", 1);
-    let is_id = |word: &str| word.contains(|letter: char| letter.is_ascii_digit()) && !facts.contains(word);
-    let kept = String::from_iter(words(&own).filter(|word| !is_id(word)));
-    (kept.len() >= MIN_STOCK_BYTES).then(|| short_hash(kept.as_bytes()))
+/// Equal for all uses of one canned message.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct TextDigest {
+    hash: String,
+    /// Such a text counts as canned only for a version that gives it to most messages.
+    pub(crate) is_short: bool,
 }
 
-/// The digest of a text that is too short for [`stock_digest`]. It counts as canned only for a
-/// version that gives it to most messages.
-pub(crate) fn short_digest(answers: &[Answer], message: &str, other: &[Answer]) -> Option<String> {
-    let text = last_text(answers).filter(|text| ![AWAITS_APPROVAL, NO_TEXT].contains(text))?;
-    stock_digest(answers, message, other).is_none().then(|| short_hash(text.trim().as_bytes()))
+impl TextDigest {
+    /// It ignores an echo of the `message`, and request IDs and times. A number that the `other`
+    /// version also gives is no ID. `None`: the last answer has no text of its own.
+    pub(crate) fn of(answers: &[Answer], message: &str, other: &[Answer]) -> Option<Self> {
+        let text = last_text(answers).filter(|text| ![AWAITS_APPROVAL, NO_TEXT].contains(text))?;
+        let facts = BTreeSet::from_iter(words(last_text(other).unwrap_or_default()));
+        let own = text.replacen(message, "", 1);
+        let is_id = |word: &str| word.contains(|letter: char| letter.is_ascii_digit()) && !facts.contains(word);
+        let kept = String::from_iter(words(&own).filter(|word| !is_id(word)));
+        let is_short = kept.len() < MIN_STOCK_BYTES;
+        let hashed = if is_short { text.trim() } else { &kept };
+        Some(Self { hash: short_hash(hashed.as_bytes()), is_short })
+    }
 }
 
 pub(crate) fn ends_within_sentence(answers: &[Answer]) -> bool {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::api::analysis::conversation::{Answer, TestTurn};
 use crate::api::analysis::responses::{MIN_CASES, PartKind, ResponsePart};
 use crate::detection::MESSAGE;
-use crate::measure::conversation::{stock_digest, traits_of};
+use crate::measure::conversation::{TextDigest, traits_of};
 use crate::settings::yaml_string;
 use crate::text::counted;
 
@@ -113,11 +113,6 @@ fn is_overloaded(trial: &[TriedCase]) -> bool {
     trial.iter().filter(|tried| tried.needed_retry).count() > 1
 }
 
-/// Equal for all uses of one canned text, however short it is.
-pub(super) fn text_key(answers: &[Answer], message: &str) -> Option<String> {
-    stock_digest(answers, message, &[]).or_else(|| Some(answers.last()?.text.clone()))
-}
-
 /// Says which cases are left out, and which losses the others can show.
 pub(crate) fn trial_notes(trial: &[TriedCase]) -> Vec<String> {
     let mut left_out: BTreeMap<&str, Vec<String>> = BTreeMap::new();
@@ -157,7 +152,7 @@ struct TestReach {
 impl TestReach {
     fn of(trial: &[TriedCase]) -> Self {
         let mut reach = Self::default();
-        let mut texts: BTreeMap<String, usize> = BTreeMap::new();
+        let mut texts: BTreeMap<TextDigest, usize> = BTreeMap::new();
         for tried in trial {
             let Ok(answers) = &tried.answers else { continue };
             let traits = traits_of(answers);
@@ -169,7 +164,7 @@ impl TestReach {
             for part in traits.parts.into_iter().filter(ResponsePart::is_guarded) {
                 *reach.parts.entry(part).or_default() += 1;
             }
-            if let Some(digest) = text_key(answers, tried.case.messages.last().unwrap_or(&"")) {
+            if let Some(digest) = TextDigest::of(answers, tried.case.messages.last().unwrap_or(&""), &[]) {
                 *texts.entry(digest).or_default() += 1;
             }
         }

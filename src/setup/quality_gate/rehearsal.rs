@@ -7,11 +7,11 @@ use futures::{StreamExt as _, stream};
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use super::default_test::{DEFAULT_CASES, DefaultCase, TriedCase, text_key};
+use super::default_test::{DEFAULT_CASES, DefaultCase, TriedCase};
 use super::questions::DraftedQuestion;
 use crate::api::analysis::conversation::{Answer, TestCase, TestTurn};
 use crate::measure::conversation::{
-    AgentEndpoint, CASES_PER_REFUSAL, CaseLog, CaseRunner, Comparison, Judge, MISSES_IF_DOWN, TryKind,
+    AgentEndpoint, CASES_PER_REFUSAL, CaseLog, CaseRunner, Comparison, Judge, MISSES_IF_DOWN, TextDigest, TryKind,
 };
 use crate::text::{one_line, without_controls};
 
@@ -96,8 +96,8 @@ impl Rehearsal {
                 Ok(answers) => {
                     self.count(&answers);
                     texts.extend(answers.last().map(|answer| answer.text.clone()));
-                    canned_texts
-                        .insert(text_key(&answers, questions[index].messages.last().map_or("", String::as_str)));
+                    let message = questions[index].messages.last().map_or("", String::as_str);
+                    canned_texts.insert(TextDigest::of(&answers, message, &[]));
                 }
                 Err(why) => {
                     self.has_errors = true;

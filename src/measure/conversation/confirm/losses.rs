@@ -13,6 +13,7 @@ use crate::api::analysis::confirm::{CaseFinding, CaseTries, MAX_TRIES};
 use crate::api::analysis::responses::{
     ConfirmedLoss, Loss, LossClue, MIN_CASES, PartKind, RememberedResponses, ResponsePart,
 };
+use crate::measure::conversation::TextDigest;
 use crate::rollout::state::response_changes::{ComparedResponses, ResponseChanges};
 
 /// Each loss gets the significance level of one case in a metric with this many cases.
@@ -141,7 +142,7 @@ impl TryLedger {
         let own_texts = |record: &CaseRecord| {
             let own =
                 record.responses.iter().filter(|it| it.stable.as_ref().is_none_or(|s| s.text != it.candidate.text));
-            BTreeSet::from_iter(own.filter_map(|pair| pair.candidate.text.clone()))
+            BTreeSet::from_iter(own.filter_map(|pair| pair.candidate.long_text().cloned()))
         };
         let texts = Vec::from_iter(self.records.values().flat_map(own_texts));
         let stock = frequent(texts.iter(), MIN_CASES);
@@ -200,8 +201,8 @@ fn frequent<'a, T: Ord + Clone + 'a>(values: impl Iterator<Item = &'a T>, times:
 }
 
 /// The digest of the text that the candidate gives in most cases.
-fn majority_text(first: &[&ResponsePair]) -> Option<String> {
-    frequent(first.iter().flat_map(|pair| &pair.candidate.text), most_of(first.len())).pop_first()
+fn majority_text(first: &[&ResponsePair]) -> Option<TextDigest> {
+    frequent(first.iter().filter_map(|pair| pair.candidate.long_text()), most_of(first.len())).pop_first()
 }
 
 fn most_of(cases: usize) -> usize {
@@ -209,9 +210,9 @@ fn most_of(cases: usize) -> usize {
 }
 
 /// The digests of the texts that a good version gives regardless of the message.
-fn canned_texts(responses: &[&VersionResponse]) -> BTreeSet<String> {
-    let mut texts = frequent(responses.iter().flat_map(|response| &response.text), MIN_CASES);
-    texts.extend(frequent(responses.iter().flat_map(|response| &response.short_text), most_of(responses.len())));
+fn canned_texts(responses: &[&VersionResponse]) -> BTreeSet<TextDigest> {
+    let mut texts = frequent(responses.iter().filter_map(|response| response.long_text()), MIN_CASES);
+    texts.extend(frequent(responses.iter().flat_map(|response| &response.text), most_of(responses.len())));
     texts
 }
 
@@ -244,7 +245,7 @@ fn lost_parts(first: &[&ResponsePair], all: &[&ResponsePair]) -> Vec<SuspectedLo
 fn clue(confirmed: &SuspectedLoss, first: &[&ResponsePair]) -> Option<LossClue> {
     let Loss::Part(part) = &confirmed.loss else { return None };
     let lacking = Vec::from_iter(first.iter().filter(|pair| confirmed.shows_in(pair)));
-    let texts = BTreeSet::from_iter(lacking.iter().map(|pair| pair.candidate.text.as_ref()));
+    let texts = BTreeSet::from_iter(lacking.iter().map(|pair| pair.candidate.long_text()));
     let is_new = |pair: &ResponsePair| pair.stable.as_ref().is_some_and(|stable| stable.text != pair.candidate.text);
     let unfinished = lacking.iter().filter(|pair| pair.candidate.is_unfinished).count();
     let is_in_text = matches!(part.kind, PartKind::Block | PartKind::Fence | PartKind::Json);

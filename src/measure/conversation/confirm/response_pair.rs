@@ -5,15 +5,12 @@ use std::collections::BTreeSet;
 use crate::api::analysis::conversation::{Answer, TestCase};
 use crate::api::analysis::responses::{Loss, ResponseTraits};
 use crate::measure::conversation::CaseResult;
-use crate::measure::conversation::text_traits::{ends_within_sentence, short_digest, stock_digest, traits_of};
+use crate::measure::conversation::text_traits::{TextDigest, ends_within_sentence, traits_of};
 
 #[derive(Clone)]
 pub(super) struct VersionResponse {
     pub(super) traits: ResponseTraits,
-    /// See [`stock_digest`].
-    pub(super) text: Option<String>,
-    /// See [`short_digest`].
-    pub(super) short_text: Option<String>,
+    pub(super) text: Option<TextDigest>,
     pub(super) is_unfinished: bool,
 }
 
@@ -31,7 +28,7 @@ pub(super) struct ResponsePair {
 pub(super) struct SuspectedLoss {
     pub(super) loss: Loss,
     /// For [`Loss::OneText`], that text of the candidate, and the canned texts of stable.
-    pub(super) stock_texts: BTreeSet<String>,
+    pub(super) stock_texts: BTreeSet<TextDigest>,
 }
 
 /// Whether each version is free of a loss in one try.
@@ -42,8 +39,13 @@ pub(super) struct LossTry {
 }
 
 impl VersionResponse {
-    pub(super) fn has_text_in(&self, digests: &BTreeSet<String>) -> bool {
-        self.text.iter().chain(&self.short_text).any(|digest| digests.contains(digest))
+    pub(super) fn has_text_in(&self, digests: &BTreeSet<TextDigest>) -> bool {
+        self.text.as_ref().is_some_and(|digest| digests.contains(digest))
+    }
+
+    /// Its text, unless that is too short to be an error message.
+    pub(super) fn long_text(&self) -> Option<&TextDigest> {
+        self.text.as_ref().filter(|digest| !digest.is_short)
     }
 }
 
@@ -53,18 +55,13 @@ impl ResponsePair {
         let message = &case.turns.last()?.message;
         let response = |own: &[Answer], other: &[Answer]| VersionResponse {
             traits: traits_of(own),
-            text: stock_digest(own, message, other),
-            short_text: short_digest(own, message, other),
+            text: TextDigest::of(own, message, other),
             is_unfinished: ends_within_sentence(own),
         };
         let of_candidate = &result.candidate.answers;
         let of_stable = result.stable_attempt().filter(|attempt| attempt.is_answered()).map(|it| &it.answers[..]);
-        let remembered = remembered.map(|traits| VersionResponse {
-            traits: traits.clone(),
-            text: None,
-            short_text: None,
-            is_unfinished: false,
-        });
+        let remembered =
+            remembered.map(|traits| VersionResponse { traits: traits.clone(), text: None, is_unfinished: false });
         let pair = Self {
             candidate: response(of_candidate, of_stable.unwrap_or_default()),
             stable: of_stable.map(|answers| response(answers, of_candidate)).or(remembered),
