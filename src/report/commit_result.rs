@@ -58,7 +58,9 @@ impl LaterState<'_> {
             rollout: status.filter(|status| status.rollout.is_some()).map(|status| status.message.as_str()),
             untested: (!has_test).then_some("nothing was tested, because the commit started no rollout"),
         };
-        match (ChangeResult::of(verdict, &seen), done) {
+        let mut verdict = verdict.clone();
+        verdict.warnings.retain(|warning| !done.as_ref().is_some_and(|done| done.contains(warning)));
+        match (ChangeResult::of(&verdict, &seen), done) {
             (ChangeResult::Live(text), Some(done)) if done != LIVE => ChangeResult::Live(format!("{done}; {text}")),
             (ChangeResult::WasLive(text), Some(done)) if done != LIVE => {
                 ChangeResult::WasLive(format!("{done}; {text}"))

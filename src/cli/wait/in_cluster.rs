@@ -107,6 +107,11 @@ pub(super) fn run(
             if is_final && let Some(status) = status {
                 if status == ExitStatus::TimedOut {
                     print_result("the release has no result yet, and the timeout is over")?;
+                    if let Some(commit) = commit.as_ref()
+                        && let Some(note) = commit.stale_annotation_note(&agent, &seen.workload).await
+                    {
+                        print_note(&format!("note: {note}"));
+                    }
                 }
                 let of_live =
                     |live| unfetched_commit_note(&environment.current_dir, live).or_else(|| last_commit_note(live));

@@ -138,6 +138,22 @@ impl NamedCommit {
         !changed.is_empty() && self.manifest_files().iter().any(|file| changed.contains(file))
     }
 
+    /// Says so if the annotation of a pipeline names an earlier commit.
+    pub(super) async fn stale_annotation_note(&self, agent: &SwitchedAgent, key: &ObjectKey) -> Option<String> {
+        let workload = agent.get(key).await.ok()??;
+        let named = ToolRevision::new(workload.annotation(REVISION_ANNOTATION)?).commit()?;
+        let clone = self.clone.as_ref()?;
+        let is_earlier = named.as_str() != self.hash && is_ancestor(clone, named.as_str(), &self.hash);
+        is_earlier.then(|| {
+            format!(
+                "the annotation {REVISION_ANNOTATION} of {key} names the earlier commit {}; \
+                 if you have deployed commit {:.7}, update the annotation",
+                named.short(),
+                self.hash
+            )
+        })
+    }
+
     /// Whether the tool has applied this very commit. Without the history, nothing else shows that
     /// a commit outside of `revertPaths` is deployed.
     pub(super) async fn is_named_by_tool(&self, agent: &SwitchedAgent, key: &ObjectKey) -> bool {

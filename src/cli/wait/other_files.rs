@@ -10,12 +10,13 @@ use crate::report::status::AgentStatus;
 use crate::report::wait::ChangeResult;
 use crate::rollout::state::followed::DeployRecord;
 use crate::rollout::status::details::ReleaseDetails;
+use crate::setup::values::VALUES_FILE;
 
 /// Whether a tool may deploy a changed file for an agent. This guess never passes a release that
 /// Serin has seen. It only says how long to wait for one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum FileReach {
-    /// It is documentation, or a manifest that Serin applies.
+    /// It is documentation, a manifest that Serin applies, or Serin's own values.
     Never,
     /// It is prose, which can also be a prompt, or is in the `revertPaths` of another agent.
     Unlikely,
@@ -27,7 +28,7 @@ impl FileReach {
         let path = file.as_str();
         let is_prose = [".md", ".mdx", ".rst", ".adoc", ".png", ".jpg", ".svg"].iter().any(|end| path.ends_with(end));
         let is_in_docs = path.split('/').any(|directory| ["doc", "docs"].contains(&directory));
-        if is_documentation(file) || is_prose && is_in_docs {
+        if path == VALUES_FILE || is_documentation(file) || is_prose && is_in_docs {
             Self::Never
         } else if is_prose {
             Self::Unlikely
@@ -180,6 +181,7 @@ mod tests {
     fn prose_counts_as_documentation_only_by_its_name_or_its_directory() {
         for (file, reach) in [
             ("README.md", FileReach::Never),
+            (".serin-values.yaml", FileReach::Never),
             ("apps/bot/CHANGELOG.md", FileReach::Never),
             ("site/doc/setup.rst", FileReach::Never),
             ("prompts/system.md", FileReach::Unlikely),

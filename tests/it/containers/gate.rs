@@ -55,7 +55,9 @@ async fn a_rude_prompt_and_an_image_that_fails_a_third_of_live_requests_are_reve
         "guard",
     );
     site.install_as_init_says();
-    serin("wait --timeout=4m", 0, "not guarded");
+    let joined = serin_in(site.clone.directory(), &["wait", "--timeout=4m"]);
+    let is_said_once = |line: &str| line.matches("not guarded").count() == 1;
+    assert!(joined.code == 0 && joined.stdout.lines().any(is_said_once), "{}{}", joined.stdout, joined.stderr);
     release("replicas: 1", "replicas: 0");
     let good = site.clone.read(VALUES);
     let reverts = async |old: &str, new: &str, why: &str| {

@@ -133,10 +133,21 @@ async fn a_pipeline_that_names_its_commit_gets_the_verdict_right_after_its_upgra
     site.start_with_flags(&[&format!("--repo={}", site.repo()), "--path=serin", "--revert-path=app"]).await;
     assert_eq!(wait("3m").code, 0);
 
+    site.push_file(".serin-values.yaml", "replicas: 1\n", "change Serin's own values");
+    let of_values = wait("3m");
+    assert!(of_values.code == 0 && !of_values.stderr.contains("it is unknown"), "{}", of_values.stderr);
+
     site.push_file(SHARED, "tag: 2.0.0\n", "a release");
     let undeployed = wait("1s");
     assert!(undeployed.code == 0 && undeployed.stderr.contains("it is unknown whether"), "{}", undeployed.stderr);
     upgrade("2.0.0").await;
     let paused = wait("15s");
     assert_eq!(paused.code, 6, "{}{}", paused.stdout, paused.stderr);
+
+    site.push_file("app/values.yaml", "tag: 3.0.0\n", "a release without the annotation");
+    let kubeconfig = format!("--kubeconfig={}", site.plane.kubeconfig(User::Admin).display());
+    let arguments =
+        ["wait", AGENT, "-n", &site.namespace, "--in-cluster", "--commit=HEAD", "--timeout=1s", &kubeconfig];
+    let stale = serin_in(site.clone.directory(), &arguments);
+    assert!(stale.code == 6 && stale.stderr.contains("update the annotation"), "{}{}", stale.stdout, stale.stderr);
 }
