@@ -113,15 +113,14 @@ impl PreviewReport {
     }
 
     fn summary(&self) -> String {
-        if self.objects.is_empty() {
-            return if self.problems.is_empty() { "no manifest changes" } else { "no valid manifest changes" }
-                .to_owned();
+        let agents = self.agents.len() + self.not_simulated.len();
+        let no_changes = if self.problems.is_empty() { "no manifest changes" } else { "no valid manifest changes" };
+        match (self.objects.len(), agents) {
+            (0, 0) => no_changes.to_owned(),
+            (0, _) => format!("{} previewed, with {no_changes} in Serin's source", counted(agents, "agent")),
+            (objects, 0) => format!("{} changed, no agent affected", counted(objects, "manifest")),
+            (objects, _) => format!("{} changed, {} affected", counted(objects, "manifest"), counted(agents, "agent")),
         }
-        let agents = match self.agents.len() + self.not_simulated.len() {
-            0 => "no agent".to_owned(),
-            number => counted(number, "agent"),
-        };
-        format!("{} changed, {agents} affected", counted(self.objects.len(), "manifest"))
     }
 }
 

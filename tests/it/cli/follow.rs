@@ -323,6 +323,12 @@ fn a_preview_simulates_the_rendered_change_and_says_what_it_lacks() {
     for (arguments, rendered, code, words) in [
         (&compare[..], stable.replace("1.0.0", "2.0.0"), 0, "image assistant:2.0.0 (was 1.0.0)"),
         (&compare, stable.clone(), 0, "no rollout starts"),
+        (
+            &compare,
+            stable.replace("1.0.0", "2.0.0"),
+            0,
+            "1 agent previewed, with no manifest changes in Serin's source",
+        ),
         (&compare, DEPLOYMENT.to_owned(), 0, "not guarded"),
         (&compare[..2], stable.clone(), 0, "image assistant:1.0.0 (was current)"),
         (&compare, stable.replace("Token: false", "Token: true"), 0, "with other pod settings"),
