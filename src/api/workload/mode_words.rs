@@ -60,7 +60,7 @@ pub(super) const IN_PLACE: ModeWords = ModeWords {
     rejected: "rejected",
     after_rejected: ", which your workload keeps until you deploy a revert or a fix",
     revert_it: "prepare its revert",
-    going_back: Some("to go back, merge or commit the revert, and deploy it"),
+    going_back: Some("to go back, revert the change in git, and deploy that"),
     after_steps: "promotion",
     next_event: Some("the verdict, after the last step"),
     traffic: Some("your workload's own pods; in place, users get each release before its tests"),

@@ -407,13 +407,17 @@ fn steps_in_place(workload: &Object, file: &str, installed: Installed, access: T
             agent.namespace
         ),
     };
+    let pull_requests = match access {
+        TokenAccess::ReadOnly => "",
+        TokenAccess::Write => "5. For reverts as pull requests, see docs/guides/in-place.md.\n",
+    };
     format!(
         "To test each release, in the root of the repository:\n{}\n\
          3. Wait for the first test:\n     \
             serin wait {agent} --in-cluster --timeout 10m\n\
          4. {release}\n     \
             serin wait {agent} --in-cluster --commit HEAD --timeout 10m\n\
-         5. For reverts as pull requests, see docs/guides/in-place.md.\n\n\
+         {pull_requests}\n\
          Next, adapt the tests in {file} to your agent. Only their assertions and rubrics find a wrong answer.\n",
         first_steps(file, installed, access)
     )
