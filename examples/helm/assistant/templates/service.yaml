@@ -11,6 +11,6 @@ kind: PodDisruptionBudget
 metadata:
   name: {{ .Release.Name }}
 spec:
-  maxUnavailable: 1
+  minAvailable: 1
   selector:
     matchLabels: { app.kubernetes.io/instance: {{ .Release.Name }} }
