@@ -6,6 +6,7 @@ use std::sync::Arc;
 use askama::Template;
 
 use crate::api::analysis::verdict::comparison::STABLE_SUFFIX;
+use crate::api::conditions::Reason;
 use crate::git::CommitInfo;
 use crate::git::checkout::MAIN_BRANCH;
 use crate::ids::{AgentKey, BranchName, CommitSha, RolloutId};
@@ -211,10 +212,12 @@ impl<'a> AgentPage<'a> {
         let is_in_manifest = is_rejected && status.deploy_record().is_none() && view.health != AgentHealth::Invalid;
         let retry = (status.can_retry() || is_in_manifest).then(|| serin("retry", &agent));
         let can_publish = is_idle && !self.details.is_in_chart && !status.lacks_pack();
+        // While its reconciles fail, the status can show a candidate that the tool has replaced.
+        let can_skip = is_open && !status.has_reason(Reason::ReconcileFailed);
         let abort = status.mode().words().abort.purpose;
         let all = [
             is_paused.then(|| ("Go on to the next step", serin("resume", &agent))),
-            is_open.then(|| ("Skip the remaining steps", serin("promote", &agent))),
+            can_skip.then(|| ("Skip the remaining steps", serin("promote", &agent))),
             is_open.then(|| (abort, serin("abort", &agent))),
             status
                 .can_accept()
