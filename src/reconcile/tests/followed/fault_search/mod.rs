@@ -132,7 +132,15 @@ impl Run {
 
     fn with_faults(&mut self, random: &mut SeededRandom) -> Result<(), String> {
         self.trial.begin_faults(random);
+        let mut caught_up_at = self.trial.simulation.clock.now();
         for turn in 1..100 + random.below(50) {
+            // The lag counts writes, so it never ends in a quiet cluster. A real watch that is
+            // silent for 150 s counts as down, and a turn takes up to 30 s.
+            let now = self.trial.simulation.clock.now();
+            if now.duration_since(caught_up_at) >= SignedDuration::from_mins(2) {
+                self.trial.simulation.cluster.catch_up();
+                caught_up_at = now;
+            }
             let action = random.below(100);
             match action {
                 0..5 => self.set("tag", &format!("{}{turn}", ["good", "good", "bad"][pick(random, 3)])),
