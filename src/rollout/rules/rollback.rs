@@ -19,6 +19,7 @@ use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::pod::PodState;
 use crate::rollout::input::serving::Substitute;
 use crate::rollout::rules::pods::room;
+use crate::rollout::rules::standstill;
 use crate::rollout::rules::veto::is_emergency;
 use crate::rollout::rules::waiting::{Wait, WaitReason};
 use crate::rollout::state::active::{ActiveRollout, Phase};
@@ -94,8 +95,11 @@ fn ready_pods(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> u32 {
         _ if rollout.candidate.digest == agent.stable.digest && !has_newer_release => {
             stable.available_of(&agent.stable.digest)
         }
-        // Some pods of stable may run the version that is rolled back.
-        Phase::RollingBack { reason: RollbackReason::PromotionReverted } if is_shared => {
+        // Some pods of stable may run the version that is rolled back. They count only if stable
+        // is stuck with them, and a newer release waits.
+        Phase::RollingBack { reason: RollbackReason::PromotionReverted }
+            if is_shared && !standstill::gives_way(agent, &agent.state) =>
+        {
             stable.available_of(&agent.stable.digest)
         }
         // The status may still count pods that terminate.

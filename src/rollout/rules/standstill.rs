@@ -14,6 +14,7 @@ use crate::rollout::input::pod::{Pod, PodState};
 use crate::rollout::rules::outcome::Transition;
 use crate::rollout::rules::pods::missing::{self, PATIENCE};
 use crate::rollout::rules::pods::{registration, room};
+use crate::rollout::rules::start;
 use crate::rollout::rules::wait_end::WaitEnd;
 use crate::rollout::state::active::Phase;
 use crate::rollout::state::pods::Standstill;
@@ -25,6 +26,11 @@ const SHORTEST_DEADLINE: SignedDuration = SignedDuration::from_mins(10);
 
 /// Progress is recorded at most this often, so that a healthy promotion needs few writes.
 const PROGRESS_INTERVAL: SignedDuration = SignedDuration::from_secs(30);
+
+/// Whether a newer release is ready to take the place of a stuck promotion or rollback.
+pub(super) fn gives_way(agent: &AgentContext<'_>, state: &RolloutState) -> bool {
+    is_stuck(agent) && start::can_replace(agent, state)
+}
 
 /// Whether a promotion or a rollback has lacked pods for a minute, or is past its deadline.
 pub(super) fn is_stuck(agent: &AgentContext<'_>) -> bool {

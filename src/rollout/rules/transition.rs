@@ -391,7 +391,7 @@ fn promoting(agent: &AgentContext<'_>, rollout: &ActiveRollout, state: &RolloutS
     if agent.is_stable_complete() && agent.is_candidate_gone() {
         return PhaseOutcome::Finish;
     }
-    if standstill::is_stuck(agent) && start::can_replace(agent, state) {
+    if standstill::gives_way(agent, state) {
         let pods = inherited::from(agent, rollout, state);
         return pods.map_or(PhaseOutcome::RollBack(RollbackReason::Superseded), PhaseOutcome::HandOver);
     }

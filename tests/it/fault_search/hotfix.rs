@@ -40,6 +40,9 @@ spec:
 
 struct Hotfix {
     trial: Trial,
+    /// With `VALUE` in the place of the image.
+    manifests: String,
+    replicas: usize,
     is_stable_broken: bool,
     had_pod: bool,
     has_served: bool,
@@ -49,49 +52,94 @@ struct Hotfix {
 #[ignore = "slow"]
 fn no_fault_removes_the_last_working_pod() {
     for seed in seeds(6) {
-        let mut source = source("main", "prod");
-        source.rules = Rules::default();
-        let trial = Trial::without_faults(Simulation::new("2026-01-01T00:00:00Z".parse().unwrap(), vec![source]));
-        let mut run = Hotfix { trial, is_stable_broken: false, had_pod: false, has_served: false };
-        if let Err(error) = run.run(seed) {
+        let random = &mut SeededRandom::new(seed);
+        let (replicas, routing) = ([1, 4][seed as usize % 2], ROUTINGS[seed as usize % 3]);
+        let mut run = Hotfix::new(replicas, routing, ["10", "25"][pick(random, 2)]);
+        if let Err(error) = run.with_faults(random) {
             panic!("{}\n{error}\nrun it again with SEED={seed}", run.trial.trace.join("\n"));
         }
     }
 }
 
+#[test]
+fn a_fix_replaces_the_rollback_of_a_reverted_promotion_whose_old_version_cannot_start() {
+    for next in ["fixed", "fixed-again"] {
+        let mut run = Hotfix::new(4, "{}", "25");
+        assert_eq!(run.revert_the_promotion_and_release(next), Ok(()), "{next}");
+    }
+}
+
 impl Hotfix {
-    fn run(&mut self, seed: u64) -> Result<(), String> {
-        let random = &mut SeededRandom::new(seed);
-        let (replicas, routing) = ([1, 4][seed as usize % 2], ROUTINGS[seed as usize % 3]);
-        let agent = AGENT.replace("ROUTING", routing).replace("WEIGHT", ["10", "25"][pick(random, 2)]);
-        let files = |image: &str| {
-            let all = [VERSIONED[0].1, VERSIONED[1].1, SERVICE, &agent].join("\n---\n");
-            let all = all.replace("VALUE", image).replace("REPLICAS", &replicas.to_string());
-            [(TreePath::new("prod/all.yaml"), Some(all.into_bytes()))].into()
-        };
-        let (simulation, startup) = (&mut self.trial.simulation, startup(random));
+    fn new(replicas: usize, routing: &str, weight: &str) -> Self {
+        let mut source = source("main", "prod");
+        source.rules = Rules::default();
+        let simulation = Simulation::new("2026-01-01T00:00:00Z".parse().unwrap(), vec![source]);
         simulation.set_mesh("prod", routing.contains("mesh"));
         simulation.metrics.set_answers(Arc::new(|_, _| "hello".to_owned()));
-        simulation.push("begin", files("retired"));
-        self.run_for(SignedDuration::from_mins(2))?;
+        let agent = AGENT.replace("ROUTING", routing).replace("WEIGHT", weight);
+        let manifests = [VERSIONED[0].1, VERSIONED[1].1, SERVICE, &agent].join("\n---\n");
+        Self {
+            trial: Trial::without_faults(simulation),
+            manifests: manifests.replace("REPLICAS", &replicas.to_string()),
+            replicas,
+            is_stable_broken: false,
+            had_pod: false,
+            has_served: false,
+        }
+    }
 
-        let cluster = Arc::clone(&self.trial.simulation.cluster);
+    fn release(&mut self, image: &str) {
+        let file = (TreePath::new("prod/all.yaml"), Some(self.manifests.replace("VALUE", image).into_bytes()));
+        self.trial.simulation.push(image, [file].into());
+    }
+
+    /// Deploys a version whose pods then fail for good. Those of other versions need `startup`.
+    fn break_stable(&mut self, startup: SignedDuration) -> Result<(), String> {
+        self.release("retired");
+        self.run_for(SignedDuration::from_mins(2))?;
+        let cluster = &self.trial.simulation.cluster;
         cluster.set_pod_script(Box::new(move |_, template| match template.to_string().contains("retired") {
             true => PodBehaviour::NeverReady,
             false => PodBehaviour::ReadyAfter(startup),
         }));
-        self.is_stable_broken = cluster.fail_pods(&stable_deployment("bot"), PodCount::All) == replicas;
-        self.trial.simulation.push("the fix", files("fixed"));
+        self.is_stable_broken = cluster.fail_pods(&stable_deployment("bot"), PodCount::All) == self.replicas;
+        Ok(())
+    }
+
+    fn with_faults(&mut self, random: &mut SeededRandom) -> Result<(), String> {
+        self.break_stable(startup(random))?;
+        self.release("fixed");
         self.trial.begin_faults(random);
         for _ in 0..5 {
             self.run_for(SignedDuration::from_secs([5, 30, 90][pick(random, 3)]))?;
             self.trial.restart();
         }
         self.trial.end_faults();
+        self.check_fix_is_promoted()
+    }
+
+    fn revert_the_promotion_and_release(&mut self, next: &str) -> Result<(), String> {
+        self.break_stable(SignedDuration::from_secs(10))?;
+        self.release("fixed");
+        let cluster = Arc::clone(&self.trial.simulation.cluster);
+        let is_promoted = |pod: &PodView| pod.deployment.name == "bot" && pod.template_revision == 2;
+        for _ in 0..600 {
+            if cluster.pods().iter().any(is_promoted) {
+                self.release("retired");
+                self.run_for(SignedDuration::from_secs(30))?;
+                self.release(next);
+                return self.check_fix_is_promoted();
+            }
+            self.run_for(SignedDuration::from_secs(1))?;
+        }
+        Err("the promotion does not start".to_owned())
+    }
+
+    fn check_fix_is_promoted(&mut self) -> Result<(), String> {
         self.run_for(SignedDuration::from_mins(20))?;
-        let pods = cluster.pods();
+        let pods = self.trial.simulation.cluster.pods();
         let is_promoted =
-            pods.len() == replicas && pods.iter().all(|it| it.is_available && it.deployment.name == "bot");
+            pods.len() == self.replicas && pods.iter().all(|it| it.is_available && it.deployment.name == "bot");
         (is_promoted && self.has_served).then_some(()).ok_or_else(|| format!("the fix is not promoted: {pods:?}"))
     }
 }
