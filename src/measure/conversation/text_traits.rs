@@ -116,7 +116,8 @@ fn markdown_in(line: &str) -> impl Iterator<Item = &'static str> {
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct TextDigest {
     hash: String,
-    /// Such a text counts as canned only for a version that gives it to most messages.
+    /// Whether the text is as short as `yes`. That can be the right answer to several messages, so
+    /// it counts as canned only if a version gives it to most of them.
     pub(crate) is_short: bool,
 }
 

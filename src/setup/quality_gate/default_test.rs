@@ -238,3 +238,23 @@ impl TestReach {
         losses
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The notes for an app that ends each case with this text.
+    fn notes_for(text: &str) -> String {
+        let answer = || Answer { text: text.to_owned(), ..Answer::default() };
+        let tried = |case| TriedCase { case, answers: Ok(vec![answer()]), needed_retry: false };
+        trial_notes(&Vec::from_iter(DEFAULT_CASES.iter().map(tried))).join("\n")
+    }
+
+    #[test]
+    fn requests_for_approval_and_answers_without_text_are_not_one_text() {
+        let warning = "different messages get the same text";
+        assert!(notes_for("I can only help with shoes.").contains(warning));
+        assert!(!notes_for("(waits for approval)").contains(warning));
+        assert!(!notes_for("(no text)").contains(warning));
+    }
+}

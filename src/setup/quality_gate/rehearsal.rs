@@ -114,7 +114,7 @@ impl Rehearsal {
             let why = "the agent gives the same answer to all questions; check its model and the test's request";
             return Err(why.to_owned());
         }
-        if canned_texts.len() == 1 {
+        if canned_texts.len() == 1 && !canned_texts.contains(&None) {
             (self.note)(
                 "warning: the answers differ only in numbers and IDs, so they may be one error message; \
                  check the agent's model and the test's request",
