@@ -141,7 +141,7 @@ impl NamedCommit {
     /// Says so if the annotation of a pipeline names an earlier commit.
     pub(super) async fn stale_annotation_note(&self, agent: &SwitchedAgent, key: &ObjectKey) -> Option<String> {
         let workload = agent.get(key).await.ok()??;
-        let named = ToolRevision::new(workload.annotation(REVISION_ANNOTATION)?).commit()?;
+        let named = annotated_revision(&workload)?.commit()?;
         let clone = self.clone.as_ref()?;
         let is_earlier = named.as_str() != self.hash && is_ancestor(clone, named.as_str(), &self.hash);
         is_earlier.then(|| {
@@ -158,14 +158,19 @@ impl NamedCommit {
     /// a commit outside of `revertPaths` is deployed.
     pub(super) async fn is_named_by_tool(&self, agent: &SwitchedAgent, key: &ObjectKey) -> bool {
         let Ok(Some(deployment)) = agent.get(key).await else { return false };
-        let applied = if let Some(revision) = deployment.annotation(REVISION_ANNOTATION) {
-            vec![ToolRevision::new(revision)]
+        let applied = if let Some(revision) = annotated_revision(&deployment) {
+            vec![revision]
         } else {
             let release = applier_of(&agent.server, &deployment, &[]).await;
             release.map(|release| ToolStatus(&release).applied()).unwrap_or_default()
         };
         applied.iter().filter_map(ToolRevision::commit).any(|commit| commit.as_str().starts_with(&self.hash))
     }
+}
+
+/// The revision that a pipeline has named on a workload.
+fn annotated_revision(workload: &Object) -> Option<ToolRevision> {
+    workload.annotation(REVISION_ANNOTATION).map(ToolRevision::new)
 }
 
 /// Whether a tool or a pipeline may say which commit a workload has. Plain Helm does not.

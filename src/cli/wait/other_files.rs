@@ -28,7 +28,8 @@ impl FileReach {
         let path = file.as_str();
         let is_prose = [".md", ".mdx", ".rst", ".adoc", ".png", ".jpg", ".svg"].iter().any(|end| path.ends_with(end));
         let is_in_docs = path.split('/').any(|directory| ["doc", "docs"].contains(&directory));
-        if path == VALUES_FILE || is_documentation(file) || is_prose && is_in_docs {
+        let is_own_values = path.rsplit('/').next() == Some(VALUES_FILE);
+        if is_own_values || is_documentation(file) || is_prose && is_in_docs {
             Self::Never
         } else if is_prose {
             Self::Unlikely
@@ -182,6 +183,7 @@ mod tests {
         for (file, reach) in [
             ("README.md", FileReach::Never),
             (".serin-values.yaml", FileReach::Never),
+            ("clusters/prod/.serin-values.yaml", FileReach::Never),
             ("apps/bot/CHANGELOG.md", FileReach::Never),
             ("site/doc/setup.rst", FileReach::Never),
             ("prompts/system.md", FileReach::Unlikely),
