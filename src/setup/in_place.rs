@@ -16,7 +16,7 @@ pub(crate) const UNGRADED_QUESTIONS: &str = "in place, the judge grades only the
 const HASH_LENGTH: usize = 10;
 
 pub(crate) fn notes(workload: &Object, around: &[Arc<Object>]) -> Vec<String> {
-    let scope = "users get each release first; Serin then tests it, and reports a bad one, which you revert";
+    let scope = "users get each release first; Serin then tests it, and tells you to revert it if it fails";
     let mut notes = vec![scope.to_owned()];
     if restarts_after_edits(workload) {
         return notes;

@@ -117,7 +117,7 @@ impl PreviewReport {
         let no_changes = if self.problems.is_empty() { "no manifest changes" } else { "no valid manifest changes" };
         match (self.objects.len(), agents) {
             (0, 0) => no_changes.to_owned(),
-            (0, _) => format!("{} previewed, with {no_changes} in Serin's source", counted(agents, "agent")),
+            (0, _) => format!("{} previewed; {no_changes} in the files that Serin applies", counted(agents, "agent")),
             (objects, 0) => format!("{} changed, no agent affected", counted(objects, "manifest")),
             (objects, _) => format!("{} changed, {} affected", counted(objects, "manifest"), counted(agents, "agent")),
         }

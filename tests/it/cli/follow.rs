@@ -327,7 +327,7 @@ fn a_preview_simulates_the_rendered_change_and_says_what_it_lacks() {
             &compare,
             stable.replace("1.0.0", "2.0.0"),
             0,
-            "1 agent previewed, with no manifest changes in Serin's source",
+            "1 agent previewed; no manifest changes in the files that Serin applies",
         ),
         (&compare, DEPLOYMENT.to_owned(), 0, "not guarded"),
         (&compare[..2], stable.clone(), 0, "image assistant:1.0.0 (was current)"),

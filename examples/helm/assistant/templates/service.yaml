@@ -11,6 +11,7 @@ kind: PodDisruptionBudget
 metadata:
   name: {{ .Release.Name }}
 spec:
+  # If the app runs only one pod, remove this budget, which would block the drain of a node.
   minAvailable: 1
   selector:
     matchLabels: { app.kubernetes.io/instance: {{ .Release.Name }} }
