@@ -160,6 +160,13 @@ impl Search for Hotfix {
                     .all(|it| it.is_null() || it.as_str() == pod.track.as_deref())
             })
         };
+        // An old answer of the git server looks like a force push. That withdraws the fix, whose
+        // pod may then go if it has never served.
+        let rollout = cluster.live(&ObjectKey::new(Kind::AGENT_ROLLOUT, "prod", "bot"));
+        let is_withdrawn = rollout.is_some_and(|rollout| rollout.text("/status/active/reason") == Some("withdrawn"));
+        if is_withdrawn && !self.has_served {
+            self.had_pod = false;
+        }
         let now = (!pods.is_empty(), pods.iter().any(serves));
         if now < (self.had_pod, self.has_served) {
             return Err(format!("the last working pod is gone, or has lost its traffic: {pods:?}"));
