@@ -81,12 +81,28 @@ pub(super) fn room_check_at(agent: &AgentContext<'_>, state: &RolloutState) -> O
 
 /// How many inherited pods stay.
 fn kept(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &PodRecord) -> u32 {
+    needed_of(agent.serving_inherited_pods(), agent, rollout, record)
+}
+
+/// The fewest replicas of the canary Deployment. They must not fall while its rolling update
+/// replaces inherited pods, because `maxUnavailable` would then allow the loss of one more.
+fn least_replicas(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &PodRecord) -> u32 {
+    let is_replacing =
+        !agent.keeps_inherited_pods && agent.ready_inherited_pods() > 0 && !rollback::takes_traffic(agent, rollout);
+    match agent.candidate_deployment.as_ref().filter(|_| is_replacing) {
+        Some(canary) => needed_of(canary.desired, agent, rollout, record),
+        None => kept(agent, rollout, record),
+    }
+}
+
+/// How many of these `pods` the agent needs in place of stable's.
+fn needed_of(pods: u32, agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &PodRecord) -> u32 {
     let Some(inherited) = record.inherited else { return 0 };
     let available = agent.stable_deployment.as_ref().map_or(0, |stable| stable.available.min(stable.desired));
     if inherited.is_rejected && available > 0 {
         return 0;
     }
-    let mut kept = agent.serving_inherited_pods().min(agent.total_replicas().saturating_sub(available));
+    let mut kept = pods.min(agent.total_replicas().saturating_sub(available));
     // Without a newer release, only stable can end this, so it needs room.
     if matches!(rollout.phase, Phase::RollingBack { reason } if !reason.is_replacement()) {
         if inherited.is_rejected {
@@ -133,7 +149,7 @@ pub(super) fn keep(
     if agent.inherited_pods.is_empty() && room::is_full(agent) {
         return targets;
     }
-    targets.candidate = targets.candidate.at_least(kept(agent, rollout, record));
+    targets.candidate = targets.candidate.at_least(least_replicas(agent, rollout, record));
     if let Some(at_most) = inherited.at_most {
         // The rolling update needs the free room for each of its pods.
         targets.candidate = targets.candidate.at_most(at_most.max(1));

@@ -69,6 +69,27 @@ fn a_fix_replaces_the_rollback_of_a_reverted_promotion_whose_old_version_cannot_
     }
 }
 
+#[test]
+fn a_release_that_cannot_start_costs_no_more_inherited_pods_than_the_strategy_allows() {
+    let mut run = Hotfix::new(4, "{}", "100");
+    let strategy = "  strategy: {rollingUpdate: {maxSurge: 0, maxUnavailable: 1}}\n  template:";
+    run.manifests = run.manifests.replace("  template:", strategy);
+    run.break_stable(SignedDuration::from_secs(10)).unwrap();
+    run.release("fixed");
+    run.run_until(|pods| available(pods) == 4).unwrap();
+    for (image, minutes, pods) in [("retired", 1, 4), ("retired-too", 20, 3), ("retired", 20, 3)] {
+        run.release(image);
+        assert_eq!(run.run_for(SignedDuration::from_mins(minutes)), Ok(()), "{image}");
+        assert_eq!(available(&run.trial.simulation.cluster.pods()), pods, "{image}");
+    }
+    run.release("fixed-again");
+    assert_eq!(run.check_fix_is_promoted(), Ok(()));
+}
+
+fn available(pods: &[PodView]) -> usize {
+    pods.iter().filter(|pod| pod.is_available).count()
+}
+
 impl Hotfix {
     fn new(replicas: usize, routing: &str, weight: &str) -> Self {
         let mut source = source("main", "prod");
@@ -121,18 +142,21 @@ impl Hotfix {
     fn revert_the_promotion_and_release(&mut self, next: &str) -> Result<(), String> {
         self.break_stable(SignedDuration::from_secs(10))?;
         self.release("fixed");
-        let cluster = Arc::clone(&self.trial.simulation.cluster);
-        let is_promoted = |pod: &PodView| pod.deployment.name == "bot" && pod.template_revision == 2;
+        self.run_until(|pods| pods.iter().any(|pod| pod.deployment.name == "bot" && pod.template_revision == 2))?;
+        self.release("retired");
+        self.run_for(SignedDuration::from_secs(30))?;
+        self.release(next);
+        self.check_fix_is_promoted()
+    }
+
+    fn run_until(&mut self, holds: fn(&[PodView]) -> bool) -> Result<(), String> {
         for _ in 0..600 {
-            if cluster.pods().iter().any(is_promoted) {
-                self.release("retired");
-                self.run_for(SignedDuration::from_secs(30))?;
-                self.release(next);
-                return self.check_fix_is_promoted();
+            if holds(&self.trial.simulation.cluster.pods()) {
+                return Ok(());
             }
             self.run_for(SignedDuration::from_secs(1))?;
         }
-        Err("the promotion does not start".to_owned())
+        Err(format!("the pods are still {:?}", self.trial.simulation.cluster.pods()))
     }
 
     fn check_fix_is_promoted(&mut self) -> Result<(), String> {
