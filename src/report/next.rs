@@ -57,6 +57,9 @@ pub(super) fn next_event(
         Phase::Promoting => {
             return event(None, "traffic moves to stable, and the candidate's pods are deleted");
         }
+        Phase::RollingBack { .. } if agent.condition(&ConditionType::PodsReady.to_string()).is_some() => {
+            return event(None, "the rollback ends when stable gets its pods; remove the cause, or deploy a fix");
+        }
         Phase::RollingBack { .. } => return event(None, "the candidate's pods are deleted"),
     };
     if emergency_abort(agent, &rollout.id).is_some() {
@@ -81,6 +84,7 @@ pub(super) fn next_event(
         let deadline = state.pods.timers.fails_at.map_or(deadline, |earlier| earlier.min(deadline));
         let mode = AgentRuntime::read(agent).ok().and_then(|spec| spec.rollout).map(|rollout| rollout.rollback.mode);
         let what = match mode {
+            Some(RollbackMode::Automatic) if state.pods.running.stand_in.is_some() => "rollback if stable works again",
             Some(RollbackMode::Automatic) => "rollback",
             Some(RollbackMode::Manual) | None => "status Degraded",
         };

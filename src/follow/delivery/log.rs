@@ -1,7 +1,9 @@
 //! What has become of each recent commit to `revertPaths`.
 
+use crate::api::conditions::ConditionType;
 use crate::follow::assess::FollowInput;
 use crate::ids::CommitSha;
+use crate::rollout::state::active::Phase;
 use crate::rollout::state::delivery::{ChangeState, TrackedChange};
 use crate::rollout::state::followed::DeployRecord;
 
@@ -96,12 +98,19 @@ fn end_previous_version(log: &mut [TrackedChange], seen: &FollowInput<'_>, recor
 fn end_of_previous_version(seen: &FollowInput<'_>, record: &DeployRecord) -> Option<ChangeState> {
     let previous = seen.before.digest().filter(|_| seen.is_new())?;
     Some(if seen.is_stable(&seen.before) {
-        ChangeState::Released
+        if rollback_lacks_pods(seen) { ChangeState::Replaced } else { ChangeState::Released }
     } else if seen.state.rejection(previous).is_some() || seen.before.is_reverted() || seen.is_stable(record) {
         ChangeState::RolledBack { version: previous.clone() }
     } else {
         ChangeState::Replaced
     })
+}
+
+/// Whether the Deployment has returned to the version of stable, whose pods have not come back.
+fn rollback_lacks_pods(seen: &FollowInput<'_>) -> bool {
+    let phase = seen.state.active.as_ref().map(|rollout| &rollout.phase);
+    let condition = seen.live.and_then(|live| live.condition(&ConditionType::PodsReady.to_string()));
+    matches!(phase, Some(Phase::RollingBack { .. })) && condition.is_some_and(|it| it["status"] == "False")
 }
 
 /// If the tool deploys a version again, its commits get the verdict of that release.

@@ -26,7 +26,7 @@ pub(crate) struct StatusDetails {
     /// Set for a followed Deployment, and while git has an edit that stable does not run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) revert: Option<RevertState>,
-    /// What needs no action now, but weakens the protection of the agent.
+    /// What weakens the protection of the agent, or makes the rest of the status imprecise.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) warnings: Vec<String>,
     /// How many manual changes unsuspending overwrites. Set with the condition `Suspended`.

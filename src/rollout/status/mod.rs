@@ -35,11 +35,14 @@ use crate::rollout::input::git::{AgentOrigin, GitView};
 use crate::rollout::input::world::World;
 use crate::rollout::plan::Plan;
 use crate::rollout::rules::outcome::Transition;
+use crate::rollout::rules::pods::missing;
 use crate::rollout::state::active::{ActiveRollout, Phase, StepProgress};
 use crate::rollout::status::details::StatusDetails;
 use crate::rollout::status::report::RolloutReport;
 use crate::rollout::status::verdict::released;
 use crate::rollout::writes::workloads::WorkloadErrors;
+use crate::text::counted;
+use crate::workload::AgentSide;
 
 pub(crate) use conditions::why_not_synced;
 
@@ -86,13 +89,23 @@ pub(crate) fn render(
     let details = StatusDetails {
         release: released.details,
         revert: report.revert.clone(),
-        warnings: Vec::from_iter(next.state.unguarded_warning()),
+        warnings: next.state.unguarded_warning().into_iter().chain(old_stable_pods(agent)).collect(),
         ..StatusDetails::default()
     };
     if !details.is_empty() {
         status.insert("details".into(), json!(details));
     }
     finish(agent.world, status, &conditions, agent.now)
+}
+
+/// Says so if the pods of stable include some that a failing update has not replaced. After a
+/// revert, those have the reverted version.
+fn old_stable_pods(agent: &AgentContext<'_>) -> Option<String> {
+    let stable = agent.stable_deployment.as_ref().filter(|stable| stable.is_observed && stable.available > 0)?;
+    let old = stable.pods.saturating_sub(stable.updated);
+    (old > 0 && missing::of_version(agent, AgentSide::Stable).is_some()).then(|| {
+        format!("stable still has {} from before its last update, which may run another version", counted(old, "pod"))
+    })
 }
 
 /// The status of a suspended agent. `afterwards` has the writes that would follow the suspension.

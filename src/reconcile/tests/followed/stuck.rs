@@ -1,9 +1,11 @@
 //! A promotion or a rollback that does not get its pods, and other waits that do not end.
 
 use super::*;
+use crate::cli::exit::ExitStatus;
 use crate::measure::FinishedConversations;
 use crate::measure::MeasurementAccess as _;
 use crate::reconcile::agent::access::AgentAccess;
+use crate::report::view::AgentView;
 
 fn with_deadline(replicas: u32, steps: &str) -> AgentTest {
     let mut test = installed();
@@ -250,4 +252,26 @@ fn the_tests_of_a_candidate_reach_no_inherited_pod() {
         let tested = access.pods(AgentSide::Candidate).now_or_never().unwrap().unwrap();
         assert!(tested.len() == 1 && !served_by_canary(&test).is_empty(), "{steps}: {}", tested.len());
     }
+}
+
+#[test]
+fn a_revert_whose_pods_do_not_start_is_not_reported_as_live() {
+    let mut test = with_deadline(4, STEPS);
+    test.add_pod_fault("bot:2.0.0", json!({"startsIn": 20}));
+    test.release("1.0.0", "2.0.0", 0);
+    test.seconds_until(|test| test.pods_of("agent-stable").contains("2.0.0"));
+    test.add_pod_fault("bot:1.0.0", json!({"waits": "CreateContainerConfigError"}));
+    let revert = test.release("2.0.0", "1.0.0", 40);
+    assert!(test.message().contains("its promotion was reverted"), "{}", test.message());
+    let agent = test.live_agent().unwrap();
+    let warning = agent.text("/status/details/warnings/0").unwrap_or_default();
+    assert_eq!(test.serving()[0], 1);
+    assert!(warning.starts_with("stable still has 1 pod from before its last update"), "{warning}");
+    let view = AgentView::of_cluster(&agent, &test.cluster.all_objects(), test.clock.now());
+    assert!(view.next.unwrap().what.starts_with("the rollback ends when stable gets its pods"));
+
+    test.release("1.0.0", "3.0.0", 900);
+    test.assert_git_wait(&revert, Some(ExitStatus::Replaced), "replaced");
+    assert_eq!(test.versions(), ["4 bot:3.0.0 brief", "none"], "{}", test.message());
+    assert!(test.live_agent().unwrap().at("/status/details/warnings").is_none());
 }
