@@ -143,6 +143,12 @@ pub(crate) fn recent_commits(agent: &Object) -> Vec<CommitDetails> {
     StatusDetails::read(agent).release.map(|release| release.commits).unwrap_or_default()
 }
 
+/// Whether the live release of an `agent` is known to have the commit with this `hash`.
+pub(crate) fn is_deployed(agent: &Object, hash: &str) -> bool {
+    let release = StatusDetails::read(agent).release;
+    release.is_some_and(|release| release.find(hash).is_some_and(|it| it.progress == CommitProgress::Deployed))
+}
+
 /// Whether the only known commit is older than the `agent`, and is not confirmed.
 pub(crate) fn has_only_unconfirmed_commit(agent: &Object) -> bool {
     matches!(recent_commits(agent)[..], [CommitDetails { progress: CommitProgress::Pending { .. }, .. }])

@@ -19,7 +19,7 @@ use crate::cli::common::switched_agent::SwitchedAgent;
 use crate::cli::exit::{ExitStatus, Failure, usage};
 use crate::cli::output::{print_note, print_result};
 use crate::object::Object;
-use crate::report::release_result::{AwaitedRelease, UNOBSERVED, last_commit_note};
+use crate::report::release_result::{AwaitedRelease, UNOBSERVED, is_deployed, last_commit_note};
 use crate::report::wait::ChangeResult;
 use crate::settings::{Environment, GivenSettings};
 use crate::text::one_line;
@@ -108,6 +108,7 @@ pub(super) fn run(
                 if status == ExitStatus::TimedOut {
                     print_result("the release has no result yet, and the timeout is over")?;
                     if let Some(commit) = commit.as_ref()
+                        && !seen.agent.as_deref().is_some_and(|live| is_deployed(live, &commit.hash))
                         && let Some(note) = commit.stale_annotation_note(&agent, &seen.workload).await
                     {
                         print_note(&format!("note: {note}"));

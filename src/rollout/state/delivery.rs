@@ -197,6 +197,13 @@ impl DeployRecord {
             return format!("waiting for your tool to deploy the commit{}", why.unwrap_or_default());
         }
         let kind = self.mode.words().workload;
+        let appeared_at = self.version.as_ref().and_then(|version| version.appeared_at.as_ref());
+        if appeared_at == Some(change) && self.commit().is_none() {
+            return format!(
+                "the pods have changed, but Serin cannot tell whether they have the commit; \
+                 name the deployed commit in the annotation {REVISION_ANNOTATION} of the {kind}"
+            );
+        }
         format!("waiting for the commit to change the pods, or for the annotation {REVISION_ANNOTATION} on the {kind}")
     }
 

@@ -10,6 +10,7 @@ use crate::support::control_plane::User;
 use crate::support::foreign_crds;
 use crate::support::manifests::app;
 use crate::support::site::{AGENT, Site};
+use crate::support::until;
 
 const SHARED: &str = "shared/values.yaml";
 
@@ -150,4 +151,13 @@ async fn a_pipeline_that_names_its_commit_gets_the_verdict_right_after_its_upgra
         ["wait", AGENT, "-n", &site.namespace, "--in-cluster", "--commit=HEAD", "--timeout=1s", &kubeconfig];
     let stale = serin_in(site.clone.directory(), &arguments);
     assert!(stale.code == 6 && stale.stderr.contains("update the annotation"), "{}{}", stale.stdout, stale.stderr);
+
+    // The new pods identify the commit, so the annotation is not what the command waits for.
+    let [(_, deployment), ..] = app(&site.namespace, AGENT, "3.0.0");
+    site.edit("deployments", AGENT, &deployment).await;
+    until("the note has ended", || async {
+        let output = serin_in(site.clone.directory(), &arguments);
+        output.code == 6 && !output.stderr.contains("update the annotation")
+    })
+    .await;
 }

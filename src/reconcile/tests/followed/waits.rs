@@ -127,6 +127,21 @@ fn without_a_tool_that_syncs_by_itself_the_wait_says_what_is_unknown() {
 }
 
 #[test]
+fn a_release_that_no_commit_explains_makes_the_wait_ask_for_the_annotation() {
+    let mut test = guarded("replicas: 2", STEPS);
+    let commit = test.set("host: shop", "host: mall");
+    test.run_for(90);
+    test.assert_git_wait(&commit, None, "waiting for the commit to change the pods");
+    test.patch(Kind::DEPLOYMENT, &json!({"spec": {"template": {"spec": {"subdomain": "other"}}}}));
+    test.run_for(600);
+    assert!(test.message().starts_with("promoted"), "{}", test.message());
+    test.assert_git_wait(&commit, None, "the pods have changed, but Serin cannot tell whether they have the commit");
+    test.patch(Kind::DEPLOYMENT, &json!({"metadata": {"annotations": {REVISION_ANNOTATION: commit}}}));
+    test.run_for(90);
+    test.assert_git_wait(&commit, PASSED, "live");
+}
+
+#[test]
 fn an_application_that_only_needs_pruning_has_deployed_the_commit() {
     let [mut app, _] = with_argo_cd();
     let commit = app.commit("src/main.py", "code");
