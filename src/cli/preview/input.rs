@@ -173,6 +173,14 @@ impl PreviewInput {
                 Some(_) => self.agents.extend(key.as_agent()),
                 None => unknown.extend(followed_deployment(&agent)),
             }
+            // The digest of a version depends on what the API server adds to its template.
+            let status = rendered.deployment_of(&agent).and_then(|_| self.known.statuses.get(&key.as_agent()?));
+            if let Some(rejected) = status.and_then(AgentStatus::last_rejection) {
+                self.notes.push(format!(
+                    "Serin has rejected {}; if the rendered pods are that version again, no rollout starts",
+                    rejected.candidate.name()
+                ));
+            }
             if let Some(why) = rendered.refusal(&agent, &self.options.rules) {
                 self.changes.insert(key.clone(), Change::Refused);
                 self.problems.push(loaded.locate(about_field(

@@ -40,6 +40,7 @@ use crate::ids::AgentKey;
 use crate::manifest::Diagnostic;
 use crate::report::preset::ResolvedPreset;
 use crate::settings::{Environment, GivenSettings, setting_flags};
+use crate::setup::values::VALUES_FILE;
 use crate::simulation::FileTexts;
 use crate::simulation::scenario_file::Scenario;
 
@@ -145,7 +146,13 @@ impl PreviewCommand {
         input.add_rendered(self.rendered.read(&environment.current_dir, &input.options.rules.default_namespace)?);
         input.notes().iter().for_each(|note| print_note(note));
         print_result(&render(&input, args, environment, Paint::for_stdout())?)?;
-        Ok(if input.problems.iter().any(Diagnostic::is_error) { ExitStatus::Findings } else { ExitStatus::Ok })
+        if !input.problems.iter().any(Diagnostic::is_error) {
+            return Ok(ExitStatus::Ok);
+        }
+        if args.config.is_none() && input.root.join(VALUES_FILE).exists() {
+            print_note(&format!("note: to use the settings in {VALUES_FILE}, pass that file with --config"));
+        }
+        Ok(ExitStatus::Findings)
     }
 }
 

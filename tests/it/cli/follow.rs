@@ -330,6 +330,7 @@ fn a_preview_simulates_the_rendered_change_and_says_what_it_lacks() {
             "1 agent previewed; no manifest changes in the files that Serin applies",
         ),
         (&compare, DEPLOYMENT.to_owned(), 0, "not guarded"),
+        (&compare[..1], stable.clone(), 1, "pass that file with --config"),
         (&compare[..2], stable.clone(), 0, "image assistant:1.0.0 (was current)"),
         (&compare, stable.replace("Token: false", "Token: true"), 0, "with other pod settings"),
         (&by_name, stable.replace("Token: false", "Token: true"), 1, "ServiceAccount \"default\" is not allowed"),

@@ -98,6 +98,13 @@ async fn a_pipeline_waits_for_its_commits_and_people_abort_retry_and_promote() {
     assert!(!serin(&status, 0, "to try the same version again: serin retry").contains("--accept"));
 
     wait(&release("2.0.0", "store").await, 1, "this version has come back");
+    let rendered = tempfile::NamedTempFile::new().unwrap();
+    let objects = app(&site.namespace, AGENT, "2.0.0").map(|(_, object)| object.to_string());
+    std::fs::write(&rendered, objects.join("\n---\n")).unwrap();
+    let file = rendered.path().to_str().unwrap();
+    let preview = ["preview", "serin", "--revert-path=app", "--default-namespace", &site.namespace, "--rendered", file];
+    site.clone.pull();
+    serin(&preview, 0, "if the rendered pods are that version again, no rollout starts");
     steer("retry", 0, "a new rollout");
     site.until_step(1).await;
     steer("promote", 0, "gets all traffic");
