@@ -34,6 +34,12 @@ fn has_failing_pods(agent: &Object) -> bool {
     condition.is_some_and(|condition| lasting.iter().any(|reason| condition["reason"] == *reason.to_string()))
 }
 
+/// The condition `PodsReady` exists only while one of the versions lacks pods.
+fn stable_lacks_pods(agent: &Object, candidate: Option<&Deployment>) -> bool {
+    agent.condition(&ConditionType::PodsReady.to_string()).is_some()
+        && candidate.is_none_or(|candidate| candidate.available >= candidate.desired)
+}
+
 /// What happens next. `None`: there is no rollout, or its deadline has passed.
 pub(super) fn next_event(
     agent: &Object,
@@ -57,7 +63,7 @@ pub(super) fn next_event(
         Phase::Promoting => {
             return event(None, "traffic moves to stable, and the candidate's pods are deleted");
         }
-        Phase::RollingBack { .. } if agent.condition(&ConditionType::PodsReady.to_string()).is_some() => {
+        Phase::RollingBack { .. } if stable_lacks_pods(agent, candidate) => {
             return event(None, "the rollback ends when stable gets its pods; remove the cause, or deploy a fix");
         }
         Phase::RollingBack { .. } => return event(None, "the candidate's pods are deleted"),

@@ -440,6 +440,17 @@ fn a_problem_that_several_conditions_report_is_shown_once() {
 }
 
 #[test]
+fn no_rollback_is_promised_while_stable_is_down() {
+    let mut state = state();
+    state["active"]["pods"] = json!({"state": "Missing", "available": 0, "since": "2026-01-02T10:05:00Z"});
+    state["pods"] = json!({"standIn": {"stable": "noReadyPod"}});
+    let mut agent = agent(json!({})).as_ref().clone();
+    agent.set(&["spec", "rollout", "rollback"], json!({"mode": "automatic"}));
+    let next = AgentView::of_cluster(&agent, &objects(&state, &[]), now()).next.unwrap();
+    assert_eq!(next.what, "rollback if stable works again, unless the candidate's pods are available");
+}
+
+#[test]
 fn each_phase_says_what_happens_next() {
     let next = |phase: Value, rollback: &str| {
         let mut state = state();
