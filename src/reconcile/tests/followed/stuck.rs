@@ -265,7 +265,10 @@ fn a_revert_whose_pods_do_not_start_is_not_reported_as_live() {
     assert!(test.message().contains("its promotion was reverted"), "{}", test.message());
     let agent = test.live_agent().unwrap();
     let warning = agent.text("/status/details/warnings/0").unwrap_or_default();
-    assert_eq!(test.serving()[0], 1);
+    let pods = test.cluster.pods();
+    let reverted = &pods.iter().find(|pod| pod.deployment.name == "agent-canary").unwrap().version_digest;
+    let left = pods.iter().filter(|pod| pod.deployment.name == "agent-stable" && pod.version_digest == *reverted);
+    assert_eq!(left.count(), 1, "{pods:?}");
     assert!(warning.starts_with("stable still has 1 pod from before its last update"), "{warning}");
     let view = AgentView::of_cluster(&agent, &test.cluster.all_objects(), test.clock.now());
     assert!(view.next.unwrap().what.starts_with("the rollback ends when stable gets its pods"));
