@@ -63,6 +63,9 @@ fn traffic(view: &AgentView) -> Option<String> {
     if status.stable_version.is_none() || status.has_outage() || view.pods.is_some_and(|pods| pods.total().ready == 0) {
         return None;
     }
+    if status.details.old_stable_pods.is_some() {
+        return Some("not known, because stable may run two versions".to_owned());
+    }
     if let Some(pods) = status.mode().words().traffic {
         return Some(pods.to_owned());
     }

@@ -131,7 +131,9 @@ fn head(view: &AgentView, now: Timestamp) -> Vec<[String; 2]> {
         let available = pods.filter(|pods| pods.available < pods.ready);
         let available = available.map(|pods| format!(", {} available", pods.available)).unwrap_or_default();
         let pods = pods.map(|pods| format!(", {} pods ready", ready(pods))).unwrap_or_default();
-        line(name, Some(format!("{version}{pods}{available}{connections}")));
+        let has_old_pods = name == "stable" && status.details.old_stable_pods.is_some();
+        let old = if has_old_pods { ", including the older ones" } else { "" };
+        line(name, Some(format!("{version}{pods}{old}{available}{connections}")));
     }
     let deployed = status.deploy_record().and_then(DeployRecord::commit).filter(|_| status.rollout.is_some());
     let deployed = deployed.map(|commit| format!("the version from commit {}", commit.short()));

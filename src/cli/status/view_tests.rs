@@ -118,6 +118,18 @@ fn deployments() -> Vec<Arc<Object>> {
 }
 
 #[test]
+fn old_pods_of_stable_do_not_count_as_its_version() {
+    let mut agent = rolling_out();
+    let warning = "stable still has 2 pods from before its last update, which may run another version";
+    Arc::make_mut(&mut agent).set(&["status", "details"], json!({"oldStablePods": 2}));
+    let page = render_page(&AgentView::of_cluster(&agent, &objects(&state(), &deployments()), now()), now());
+    for words in [warning, "not known, because stable may run two versions", "2/2 pods ready, including the older ones"]
+    {
+        assert!(page.contains(words), "{words}: {page}");
+    }
+}
+
+#[test]
 fn ready_pods_that_are_not_available_yet_are_shown() {
     let mut deployments = deployments();
     Arc::make_mut(&mut deployments[1]).set(&["status", "availableReplicas"], 0);

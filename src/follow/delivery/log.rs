@@ -1,11 +1,13 @@
 //! What has become of each recent commit to `revertPaths`.
 
 use crate::api::conditions::ConditionType;
+use crate::decision::RollbackReason;
 use crate::follow::assess::FollowInput;
 use crate::ids::CommitSha;
 use crate::rollout::state::active::Phase;
 use crate::rollout::state::delivery::{ChangeState, TrackedChange};
 use crate::rollout::state::followed::DeployRecord;
+use crate::rollout::status::details::StatusDetails;
 
 /// A pipeline rarely asks for a commit more than a few releases later.
 const MAX_OTHER_COMMITS: usize = 5;
@@ -107,10 +109,16 @@ fn end_of_previous_version(seen: &FollowInput<'_>, record: &DeployRecord) -> Opt
 }
 
 /// Whether the Deployment has returned to the version of stable, whose pods have not come back.
+/// A rollback can end before they have replaced those of a reverted promotion.
 fn rollback_lacks_pods(seen: &FollowInput<'_>) -> bool {
-    let phase = seen.state.active.as_ref().map(|rollout| &rollout.phase);
-    let condition = seen.live.and_then(|live| live.condition(&ConditionType::PodsReady.to_string()));
-    matches!(phase, Some(Phase::RollingBack { .. })) && condition.is_some_and(|it| it["status"] == "False")
+    let Some(live) = seen.live else { return false };
+    let Some(rollout) = &seen.state.active else {
+        let reason = seen.state.last_result.as_ref().and_then(|last| last.rolled_back);
+        return reason == Some(RollbackReason::PromotionReverted)
+            && StatusDetails::read(live).old_stable_pods.is_some();
+    };
+    matches!(rollout.phase, Phase::RollingBack { .. })
+        && live.condition(&ConditionType::PodsReady.to_string()).is_some()
 }
 
 /// If the tool deploys a version again, its commits get the verdict of that release.

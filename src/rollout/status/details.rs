@@ -29,6 +29,10 @@ pub(crate) struct StatusDetails {
     /// What weakens the protection of the agent, or makes the rest of the status imprecise.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) warnings: Vec<String>,
+    /// The pods of stable that a failing update has not replaced. After a revert, they can have the
+    /// reverted version.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) old_stable_pods: Option<u32>,
     /// How many manual changes unsuspending overwrites. Set with the condition `Suspended`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) manual_changes: Option<usize>,

@@ -41,7 +41,6 @@ use crate::rollout::status::details::StatusDetails;
 use crate::rollout::status::report::RolloutReport;
 use crate::rollout::status::verdict::released;
 use crate::rollout::writes::workloads::WorkloadErrors;
-use crate::text::counted;
 use crate::workload::AgentSide;
 
 pub(crate) use conditions::why_not_synced;
@@ -89,7 +88,8 @@ pub(crate) fn render(
     let details = StatusDetails {
         release: released.details,
         revert: report.revert.clone(),
-        warnings: next.state.unguarded_warning().into_iter().chain(old_stable_pods(agent)).collect(),
+        warnings: Vec::from_iter(next.state.unguarded_warning()),
+        old_stable_pods: old_stable_pods(agent),
         ..StatusDetails::default()
     };
     if !details.is_empty() {
@@ -98,14 +98,11 @@ pub(crate) fn render(
     finish(agent.world, status, &conditions, agent.now)
 }
 
-/// Says so if the pods of stable include some that a failing update has not replaced. After a
-/// revert, those have the reverted version.
-fn old_stable_pods(agent: &AgentContext<'_>) -> Option<String> {
+/// See [`StatusDetails::old_stable_pods`].
+fn old_stable_pods(agent: &AgentContext<'_>) -> Option<u32> {
     let stable = agent.stable_deployment.as_ref().filter(|stable| stable.is_observed && stable.available > 0)?;
     let old = stable.pods.saturating_sub(stable.updated);
-    (old > 0 && missing::of_version(agent, AgentSide::Stable).is_some()).then(|| {
-        format!("stable still has {} from before its last update, which may run another version", counted(old, "pod"))
-    })
+    (old > 0 && missing::of_version(agent, AgentSide::Stable).is_some()).then_some(old)
 }
 
 /// The status of a suspended agent. `afterwards` has the writes that would follow the suspension.

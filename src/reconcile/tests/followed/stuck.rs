@@ -254,8 +254,8 @@ fn the_tests_of_a_candidate_reach_no_inherited_pod() {
     }
 }
 
-#[test]
-fn a_revert_whose_pods_do_not_start_is_not_reported_as_live() {
+/// A promotion is reverted, and new pods of the previous version cannot start. Returns the revert.
+fn with_stuck_revert() -> (AgentTest, CommitSha) {
     let mut test = with_deadline(4, STEPS);
     test.add_pod_fault("bot:2.0.0", json!({"startsIn": 20}));
     test.release("1.0.0", "2.0.0", 0);
@@ -263,18 +263,35 @@ fn a_revert_whose_pods_do_not_start_is_not_reported_as_live() {
     test.add_pod_fault("bot:1.0.0", json!({"waits": "CreateContainerConfigError"}));
     let revert = test.release("2.0.0", "1.0.0", 40);
     assert!(test.message().contains("its promotion was reverted"), "{}", test.message());
-    let agent = test.live_agent().unwrap();
-    let warning = agent.text("/status/details/warnings/0").unwrap_or_default();
+    (test, revert)
+}
+
+#[test]
+fn the_status_says_that_stable_still_has_a_pod_of_the_reverted_version() {
+    let (mut test, _) = with_stuck_revert();
     let pods = test.cluster.pods();
     let reverted = &pods.iter().find(|pod| pod.deployment.name == "agent-canary").unwrap().version_digest;
     let left = pods.iter().filter(|pod| pod.deployment.name == "agent-stable" && pod.version_digest == *reverted);
     assert_eq!(left.count(), 1, "{pods:?}");
-    assert!(warning.starts_with("stable still has 1 pod from before its last update"), "{warning}");
-    let view = AgentView::of_cluster(&agent, &test.cluster.all_objects(), test.clock.now());
+    let warning = "stable still has 1 pod from before its last update, which may run another version";
+    let view = AgentView::of_cluster(&test.live_agent().unwrap(), &test.cluster.all_objects(), test.clock.now());
+    assert_eq!(view.status.details.warnings, [warning]);
     assert!(view.next.unwrap().what.starts_with("the rollback ends when stable gets its pods"));
+    test.run_for(70);
+    assert!(test.published("prod/agent/status.yaml").contains("stable still has 1 pod"));
 
     test.release("1.0.0", "3.0.0", 900);
-    test.assert_git_wait(&revert, Some(ExitStatus::Replaced), "replaced");
-    assert_eq!(test.versions(), ["4 bot:3.0.0 brief", "none"], "{}", test.message());
-    assert!(test.live_agent().unwrap().at("/status/details/warnings").is_none());
+    assert!(!test.published("prod/agent/status.yaml").contains("stable still has"));
+}
+
+#[test]
+fn a_revert_whose_pods_do_not_start_is_not_reported_as_live() {
+    for (seconds, is_rolling_back) in [(0, true), (70, false)] {
+        let (mut test, revert) = with_stuck_revert();
+        test.run_for(seconds);
+        assert_eq!(test.message().contains("rolling back"), is_rolling_back, "{}", test.message());
+        test.release("1.0.0", "3.0.0", 900);
+        test.assert_git_wait(&revert, Some(ExitStatus::Replaced), "replaced");
+        assert_eq!(test.versions(), ["4 bot:3.0.0 brief", "none"], "{}", test.message());
+    }
 }
