@@ -15,6 +15,7 @@ use crate::rollout::rules::waiting::WaitCause;
 use crate::rollout::state::PodProgress;
 use crate::rollout::state::active::{Phase, StepProgress};
 use crate::rollout::state::recorded::RolloutState;
+use crate::rollout::status::details::StatusDetails;
 use crate::rollout::status::waits_for::WaitsFor;
 use crate::workload::AgentSide;
 
@@ -32,12 +33,6 @@ fn has_failing_pods(agent: &Object) -> bool {
     let condition = agent.condition(&ConditionType::PodsReady.to_string());
     let lasting = [Reason::PodsFailing, Reason::ProgressDeadlineExceeded];
     condition.is_some_and(|condition| lasting.iter().any(|reason| condition["reason"] == *reason.to_string()))
-}
-
-/// The condition `PodsReady` exists only while one of the versions lacks pods.
-fn stable_lacks_pods(agent: &Object, candidate: Option<&Deployment>) -> bool {
-    agent.condition(&ConditionType::PodsReady.to_string()).is_some()
-        && candidate.is_none_or(|candidate| candidate.available >= candidate.desired)
 }
 
 /// What happens next. `None`: there is no rollout, or its deadline has passed.
@@ -63,7 +58,7 @@ pub(super) fn next_event(
         Phase::Promoting => {
             return event(None, "traffic moves to stable, and the candidate's pods are deleted");
         }
-        Phase::RollingBack { .. } if stable_lacks_pods(agent, candidate) => {
+        Phase::RollingBack { .. } if StatusDetails::read(agent).is_rollback_blocked => {
             return event(None, "the rollback ends when stable gets its pods; remove the cause, or deploy a fix");
         }
         Phase::RollingBack { .. } => return event(None, "the candidate's pods are deleted"),
@@ -89,12 +84,15 @@ pub(super) fn next_event(
     let at_deadline = |deadline: Timestamp, unless: &str| {
         let deadline = state.pods.timers.fails_at.map_or(deadline, |earlier| earlier.min(deadline));
         let mode = AgentRuntime::read(agent).ok().and_then(|spec| spec.rollout).map(|rollout| rollout.rollback.mode);
+        let unless = format!("unless the candidate's pods {unless}");
         let what = match mode {
-            Some(RollbackMode::Automatic) if state.pods.running.stand_in.is_some() => "rollback if stable works again",
-            Some(RollbackMode::Automatic) => "rollback",
-            Some(RollbackMode::Manual) | None => "status Degraded",
+            Some(RollbackMode::Automatic) if state.pods.running.stand_in.is_some() => {
+                format!("rollback, {unless} or stable still fails")
+            }
+            Some(RollbackMode::Automatic) => format!("rollback, {unless}"),
+            Some(RollbackMode::Manual) | None => format!("status Degraded, {unless}"),
         };
-        event(Some(deadline), &format!("{what}, unless the candidate's pods {unless}")).filter(|_| deadline > now)
+        event(Some(deadline), &what).filter(|_| deadline > now)
     };
     let goes_on = |at| event(at, "the rollout goes on, if the candidate's pods stay ready");
     let is_timed = !state.pods.timers.deadline_stopped.is_stopped();

@@ -459,7 +459,7 @@ fn no_rollback_is_promised_while_stable_is_down() {
     let mut agent = agent(json!({})).as_ref().clone();
     agent.set(&["spec", "rollout", "rollback"], json!({"mode": "automatic"}));
     let next = AgentView::of_cluster(&agent, &objects(&state, &[]), now()).next.unwrap();
-    assert_eq!(next.what, "rollback if stable works again, unless the candidate's pods are available");
+    assert_eq!(next.what, "rollback, unless the candidate's pods are available or stable still fails");
 }
 
 #[test]

@@ -1,10 +1,8 @@
 //! What has become of each recent commit to `revertPaths`.
 
-use crate::api::conditions::ConditionType;
 use crate::decision::RollbackReason;
 use crate::follow::assess::FollowInput;
 use crate::ids::CommitSha;
-use crate::rollout::state::active::Phase;
 use crate::rollout::state::delivery::{ChangeState, TrackedChange};
 use crate::rollout::state::followed::DeployRecord;
 use crate::rollout::status::details::StatusDetails;
@@ -100,7 +98,7 @@ fn end_previous_version(log: &mut [TrackedChange], seen: &FollowInput<'_>, recor
 fn end_of_previous_version(seen: &FollowInput<'_>, record: &DeployRecord) -> Option<ChangeState> {
     let previous = seen.before.digest().filter(|_| seen.is_new())?;
     Some(if seen.is_stable(&seen.before) {
-        if rollback_lacks_pods(seen) { ChangeState::Replaced } else { ChangeState::Released }
+        if is_rollback_incomplete(seen) { ChangeState::Replaced } else { ChangeState::Released }
     } else if seen.state.rejection(previous).is_some() || seen.before.is_reverted() || seen.is_stable(record) {
         ChangeState::RolledBack { version: previous.clone() }
     } else {
@@ -108,17 +106,15 @@ fn end_of_previous_version(seen: &FollowInput<'_>, record: &DeployRecord) -> Opt
     })
 }
 
-/// Whether the Deployment has returned to the version of stable, whose pods have not come back.
-/// A rollback can end before they have replaced those of a reverted promotion.
-fn rollback_lacks_pods(seen: &FollowInput<'_>) -> bool {
-    let Some(live) = seen.live else { return false };
-    let Some(rollout) = &seen.state.active else {
-        let reason = seen.state.last_result.as_ref().and_then(|last| last.rolled_back);
-        return reason == Some(RollbackReason::PromotionReverted)
-            && StatusDetails::read(live).old_stable_pods.is_some();
-    };
-    matches!(rollout.phase, Phase::RollingBack { .. })
-        && live.condition(&ConditionType::PodsReady.to_string()).is_some()
+/// Whether the rolled-back version still serves, so that its revert has not been live.
+fn is_rollback_incomplete(seen: &FollowInput<'_>) -> bool {
+    let details = seen.live.map(StatusDetails::read).unwrap_or_default();
+    if seen.state.active.is_some() {
+        return details.is_rollback_blocked;
+    }
+    // After a reverted promotion, the rollback can end while stable has pods of that version.
+    let reason = seen.state.last_result.as_ref().and_then(|last| last.rolled_back);
+    reason == Some(RollbackReason::PromotionReverted) && details.old_stable_pods.is_some()
 }
 
 /// If the tool deploys a version again, its commits get the verdict of that release.

@@ -99,7 +99,12 @@ impl Deployment {
         if self.digest.as_ref() != Some(digest) || !self.is_observed {
             return 0;
         }
-        self.available.saturating_sub(self.pods.saturating_sub(self.updated))
+        self.available.saturating_sub(self.old_pods())
+    }
+
+    /// How many pods have an earlier template.
+    pub(crate) fn old_pods(&self) -> u32 {
+        self.pods.saturating_sub(self.updated)
     }
 
     /// Whether it has exactly the desired pods, all of them available and running `digest`.

@@ -18,12 +18,13 @@ use crate::decision::RollbackReason;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::pod::PodState;
 use crate::rollout::input::serving::Substitute;
-use crate::rollout::rules::pods::room;
+use crate::rollout::rules::pods::{missing, room};
 use crate::rollout::rules::standstill;
 use crate::rollout::rules::veto::is_emergency;
 use crate::rollout::rules::waiting::{Wait, WaitReason};
 use crate::rollout::state::active::{ActiveRollout, Phase};
 use crate::rollout::state::pods::PodRecord;
+use crate::rollout::state::recorded::RolloutState;
 use crate::workload::AgentSide;
 
 /// How long stable gets for half of the pods.
@@ -61,6 +62,15 @@ pub(crate) fn waits_since(agent: &AgentContext<'_>, rollout: &ActiveRollout, rec
 /// Whether this is a rollback in which stable takes all traffic now.
 pub(crate) fn takes_traffic(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> bool {
     matches!(rollout.phase, Phase::RollingBack { .. }) && wait(agent, rollout, &agent.state.pods).is_none()
+}
+
+/// Whether this is a rollback that waits for stable pods that are failing.
+pub(crate) fn is_blocked(agent: &AgentContext<'_>, state: &RolloutState) -> bool {
+    let Some(rollout) = &state.active else { return false };
+    let needs_stable_pods = wait(agent, rollout, &state.pods).is_some() || agent.serving_inherited_pods() > 0;
+    matches!(rollout.phase, Phase::RollingBack { .. })
+        && needs_stable_pods
+        && missing::of_version(agent, AgentSide::Stable).is_some()
 }
 
 /// How many pods a candidate on its way out may keep, so that stable has room.

@@ -33,6 +33,9 @@ pub(crate) struct StatusDetails {
     /// reverted version.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) old_stable_pods: Option<u32>,
+    /// Whether the candidate keeps serving in a rollback, because the pods of stable fail.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_rollback_blocked: bool,
     /// How many manual changes unsuspending overwrites. Set with the condition `Suspended`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) manual_changes: Option<usize>,

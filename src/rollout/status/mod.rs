@@ -36,6 +36,7 @@ use crate::rollout::input::world::World;
 use crate::rollout::plan::Plan;
 use crate::rollout::rules::outcome::Transition;
 use crate::rollout::rules::pods::missing;
+use crate::rollout::rules::rollback;
 use crate::rollout::state::active::{ActiveRollout, Phase, StepProgress};
 use crate::rollout::status::details::StatusDetails;
 use crate::rollout::status::report::RolloutReport;
@@ -90,6 +91,7 @@ pub(crate) fn render(
         revert: report.revert.clone(),
         warnings: Vec::from_iter(next.state.unguarded_warning()),
         old_stable_pods: old_stable_pods(agent),
+        is_rollback_blocked: rollback::is_blocked(agent, &next.state),
         ..StatusDetails::default()
     };
     if !details.is_empty() {
@@ -101,7 +103,7 @@ pub(crate) fn render(
 /// See [`StatusDetails::old_stable_pods`].
 fn old_stable_pods(agent: &AgentContext<'_>) -> Option<u32> {
     let stable = agent.stable_deployment.as_ref().filter(|stable| stable.is_observed && stable.available > 0)?;
-    let old = stable.pods.saturating_sub(stable.updated);
+    let old = stable.old_pods();
     (old > 0 && missing::of_version(agent, AgentSide::Stable).is_some()).then_some(old)
 }
 

@@ -295,3 +295,22 @@ fn a_revert_whose_pods_do_not_start_is_not_reported_as_live() {
         assert_eq!(test.versions(), ["4 bot:3.0.0 brief", "none"], "{}", test.message());
     }
 }
+
+#[test]
+fn a_rollback_that_does_not_need_the_failing_stable_pod_is_not_reported_as_blocked() {
+    let mut test = with_deadline(4, &format!("{STEPS}, trafficRouting: {{mode: mesh}}"));
+    test.release("1.0.0", "2.0.0", 0);
+    test.seconds_until(|test| test.message().contains("pause"));
+    test.add_pod_fault("bot:1.0.0", json!({"waits": "CreateContainerConfigError"}));
+    test.cluster.fail_pods(&key(Kind::DEPLOYMENT, "agent-stable"), PodCount::AtMost(1));
+    test.seconds_until(|test| test.condition("PodsReady").is_some());
+    test.release("2.0.0", "1.0.0", 0);
+    let mut announced = BTreeSet::new();
+    test.run_looking(60, |test| {
+        let view = AgentView::of_cluster(&test.live_agent().unwrap(), &test.cluster.all_objects(), test.clock.now());
+        if test.message().starts_with("rolling back") {
+            announced.extend(view.next.map(|next| next.what));
+        }
+    });
+    assert_eq!(Vec::from_iter(announced), ["the candidate's pods are deleted"]);
+}
