@@ -162,6 +162,16 @@ fn refused_questions_are_left_out_and_one_apology_is_no_pass() {
 }
 
 #[test]
+fn answers_that_differ_only_in_a_number_may_be_one_error_but_answers_without_text_are_none() {
+    let shop = ShoeShop::start();
+    let init = |release| format!("init --url={} --purpose=Shoes {}", shop.url(1, release), judge_flags(&shop));
+    let warning = "so they may be one error message";
+    expect(&repository(&[]), &init("numbering"), 0, &[warning]);
+    let output = serin_in(repository(&[]).path(), &Vec::from_iter(init("silent").split(' ')));
+    assert!(output.code == 0 && !output.stderr.contains(warning), "{}", output.stderr);
+}
+
+#[test]
 fn a_counter_is_found_by_its_name_and_its_gap_is_named_for_a_stream() {
     let prometheus = async |form: String| match form {
         _ if form.contains("__name__") => (StatusCode::BAD_REQUEST, String::new()),

@@ -66,6 +66,9 @@ async fn complete(State(attempts): State<Attempts>, Path((seed, name)): Path<(u6
         ("500" | "503", 67..) => return (name.parse::<StatusCode>().unwrap(), [("retry-after", "0")]).into_response(),
         ("filtered", _) if message.starts_with("Question 7;") => return StatusCode::BAD_REQUEST.into_response(),
         ("apologizing", _) => "Sorry, something went wrong.".to_owned(),
+        ("numbering", number) => format!("Sorry, something went wrong in request {number}. Please try again later."),
+        ("silent", ..55) => "(waits for approval)".to_owned(),
+        ("silent", _) => "(no text)".to_owned(),
         ("expert", _) => format!("You ask: {}", message.to_uppercase()),
         ("down", _) => return StatusCode::INTERNAL_SERVER_ERROR.into_response(),
         ("poor-judge", _) if ["short and vague", "impatient"].iter().any(|kind| is_draft_of(message, kind)) => {
