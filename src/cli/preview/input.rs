@@ -166,20 +166,15 @@ impl PreviewInput {
 
     /// Adds the agents that follow one of the `rendered` Deployments.
     pub(super) fn add_rendered(&mut self, rendered: RenderedObjects) {
-        let (loaded, mut unknown) = (&self.after.loaded, Vec::new());
+        let loaded = &self.after.loaded;
+        let mut unknown = Vec::new();
         for (key, manifest) in loaded.desired.objects.iter().filter(|(key, _)| key.kind == Kind::AGENT_RUNTIME) {
             let agent = manifest.object();
-            match rendered.deployment_of(&agent) {
-                Some(_) => self.agents.extend(key.as_agent()),
-                None => unknown.extend(followed_deployment(&agent)),
-            }
-            // The digest of a version depends on what the API server adds to its template.
-            let status = rendered.deployment_of(&agent).and_then(|_| self.known.statuses.get(&key.as_agent()?));
-            if let Some(rejected) = status.and_then(AgentStatus::last_rejection) {
-                self.notes.push(format!(
-                    "Serin has rejected {}; if the rendered pods are that version again, no rollout starts",
-                    rejected.candidate.name()
-                ));
+            if rendered.deployment_of(&agent).is_none() {
+                unknown.extend(followed_deployment(&agent));
+            } else if let Some(key) = key.as_agent() {
+                self.notes.extend(self.known.statuses.get(&key).and_then(rejection_note));
+                self.agents.extend([key]);
             }
             if let Some(why) = rendered.refusal(&agent, &self.options.rules) {
                 self.changes.insert(key.clone(), Change::Refused);
@@ -236,6 +231,13 @@ impl PreviewInput {
         let referents = sides.iter().flat_map(|side| side.referents(agent)).collect();
         sides.map(|side| side.files_of(agent, &referents))
     }
+}
+
+/// A preview cannot recognize a rejected version in rendered manifests, because the digest of a
+/// version includes the defaults that the API server adds.
+fn rejection_note(status: &AgentStatus) -> Option<String> {
+    let name = status.last_rejection()?.candidate.name();
+    Some(format!("Serin has rejected {name}; if the rendered pods are that version again, no rollout starts"))
 }
 
 /// The two sides of a push, in a clone.

@@ -99,6 +99,13 @@ pub struct PreviewArgs {
     pub source: Option<String>,
 }
 
+impl PreviewArgs {
+    /// An empty `SERIN_CONFIG` counts as unset.
+    fn config_file(&self) -> Option<&str> {
+        self.config.as_deref().filter(|config| !config.is_empty())
+    }
+}
+
 /// `--output`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum PreviewFormat {
@@ -134,7 +141,7 @@ impl PreviewCommand {
     pub(super) fn run(&self, given: &GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
         let args = &self.common;
         let reach = if is_live(given) { Reach::GitAndCluster } else { Reach::Git };
-        let given = &match args.config.as_deref().filter(|config| !config.is_empty()) {
+        let given = &match args.config_file() {
             Some(_) => given.clone(),
             None => with_recorded_settings(given, environment, args.directory.as_deref().map(Path::new), reach),
         };
@@ -149,7 +156,7 @@ impl PreviewCommand {
         if !input.problems.iter().any(Diagnostic::is_error) {
             return Ok(ExitStatus::Ok);
         }
-        if args.config.is_none() && input.root.join(VALUES_FILE).exists() {
+        if args.config_file().is_none() && input.root.join(VALUES_FILE).exists() {
             print_note(&format!("note: to use the settings in {VALUES_FILE}, pass that file with --config"));
         }
         Ok(ExitStatus::Findings)

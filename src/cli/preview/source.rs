@@ -83,7 +83,7 @@ impl PreviewedSource {
             let message = format!("{} is not in a clone of a git repository", root.display());
             return Err(not_found(message));
         }
-        let config = args.config.as_deref().filter(|config| !config.is_empty());
+        let config = args.config_file();
         let of_clone = given.clone().with("sources[].repo", root.display().to_string());
         // If the user has named no directory, `given` has the path of the followed source.
         let directory = given.text(PATH).map_or(directory, |path| root.join(path));

@@ -16,6 +16,7 @@ use crate::rollout::state::followed::DeployRecord;
 use crate::rollout::state::measurements::{MetricRecord, TakenMeasurement};
 use crate::rollout::state::pairwise::PairwiseResult;
 use crate::text::{counted, one_line, render_columns, without_controls};
+use crate::workload::AgentSide;
 
 /// How many pods, measurements of a metric, decisions and rejected candidates are shown. `-o json`
 /// has all.
@@ -110,8 +111,13 @@ pub(super) fn render_restarts(pods: &[(String, String)]) -> String {
 /// The status on one line, without the name of the agent.
 pub(super) fn render_line(view: &AgentView) -> String {
     let mut line = view.health.to_string();
-    for (name, version, pods) in versions(view) {
-        let _ = write!(line, "  {name} {version}{}", pods.map(|pods| format!(" {}", ready(pods))).unwrap_or_default());
+    for VersionLine { side, version, pods } in versions(view) {
+        let _ = write!(
+            line,
+            "  {} {version}{}",
+            side.omnia_variant(),
+            pods.map(|pods| format!(" {}", ready(pods))).unwrap_or_default()
+        );
     }
     if let Some(weight) = weight(view) {
         let _ = write!(line, "  weight {weight}");
@@ -124,16 +130,16 @@ fn head(view: &AgentView, now: Timestamp) -> Vec<[String; 2]> {
     let status = &view.status;
     let mut head = lead(view, now);
     let mut line = |name: &str, text: Option<String>| head.extend(text.map(|text| [name.to_owned(), text]));
-    for (name, version, pods) in versions(view) {
+    for VersionLine { side, version, pods } in versions(view) {
         let connections = pods.and_then(|pods| pods.connections);
         let connections = connections.map(|open| format!(", {}", counted(open, "open connection"))).unwrap_or_default();
         // Steps wait for available pods, which have been ready for `minReadySeconds`.
         let available = pods.filter(|pods| pods.available < pods.ready);
         let available = available.map(|pods| format!(", {} available", pods.available)).unwrap_or_default();
         let pods = pods.map(|pods| format!(", {} pods ready", ready(pods))).unwrap_or_default();
-        let has_old_pods = name == "stable" && status.details.old_stable_pods.is_some();
-        let old = if has_old_pods { ", including the older ones" } else { "" };
-        line(name, Some(format!("{version}{pods}{old}{available}{connections}")));
+        let has_old_pods = side == AgentSide::Stable && status.details.old_stable_pods.is_some();
+        let old = if has_old_pods { ", including pods from before the update" } else { "" };
+        line(side.omnia_variant(), Some(format!("{version}{pods}{old}{available}{connections}")));
     }
     let deployed = status.deploy_record().and_then(DeployRecord::commit).filter(|_| status.rollout.is_some());
     let deployed = deployed.map(|commit| format!("the version from commit {}", commit.short()));
@@ -153,13 +159,25 @@ fn head(view: &AgentView, now: Timestamp) -> Vec<[String; 2]> {
 }
 
 /// The label, version and pods of the stable version and of the candidate.
-fn versions(view: &AgentView) -> Vec<(&'static str, String, Option<PodCounts>)> {
+fn versions(view: &AgentView) -> Vec<VersionLine> {
     let pods = view.pods.unwrap_or_default();
-    [("stable", view.status.stable_label(), pods.stable), ("candidate", view.candidate_label(), pods.candidate)]
-        .into_iter()
-        .filter(|(_, version, pods)| version.is_some() || pods.is_some())
-        .map(|(name, version, pods)| (name, version.unwrap_or_else(|| "-".to_owned()), pods))
-        .collect()
+    let stable = VersionLine::new(AgentSide::Stable, view.status.stable_label(), pods.stable);
+    let candidate = VersionLine::new(AgentSide::Candidate, view.candidate_label(), pods.candidate);
+    stable.into_iter().chain(candidate).collect()
+}
+
+struct VersionLine {
+    side: AgentSide,
+    version: String,
+    pods: Option<PodCounts>,
+}
+
+impl VersionLine {
+    /// `None`: the agent has neither this version nor pods of it.
+    fn new(side: AgentSide, version: Option<String>, pods: Option<PodCounts>) -> Option<Self> {
+        let exists = version.is_some() || pods.is_some();
+        exists.then(|| Self { side, version: version.unwrap_or_else(|| "-".to_owned()), pods })
+    }
 }
 
 fn ready(pods: PodCounts) -> String {

@@ -123,7 +123,8 @@ fn old_pods_of_stable_do_not_count_as_its_version() {
     let warning = "stable still has 2 pods from before its last update, which may run another version";
     Arc::make_mut(&mut agent).set(&["status", "details"], json!({"oldStablePods": 2}));
     let page = render_page(&AgentView::of_cluster(&agent, &objects(&state(), &deployments()), now()), now());
-    for words in [warning, "not known, because stable may run two versions", "2/2 pods ready, including the older ones"]
+    for words in
+        [warning, "not known, because stable may run two versions", "2/2 pods ready, including pods from before"]
     {
         assert!(page.contains(words), "{words}: {page}");
     }

@@ -81,7 +81,7 @@ pub(super) fn room_check_at(agent: &AgentContext<'_>, state: &RolloutState) -> O
 
 /// How many inherited pods stay.
 fn kept(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &PodRecord) -> u32 {
-    needed_of(agent.serving_inherited_pods(), agent, rollout, record)
+    limit_to_need(agent.serving_inherited_pods(), agent, rollout, record)
 }
 
 /// The fewest replicas of the canary Deployment. They must not fall while its rolling update
@@ -90,13 +90,13 @@ fn least_replicas(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &Po
     let is_replacing =
         !agent.keeps_inherited_pods && agent.ready_inherited_pods() > 0 && !rollback::takes_traffic(agent, rollout);
     match agent.candidate_deployment.as_ref().filter(|_| is_replacing) {
-        Some(canary) => needed_of(canary.desired, agent, rollout, record),
+        Some(canary) => limit_to_need(canary.desired, agent, rollout, record),
         None => kept(agent, rollout, record),
     }
 }
 
-/// How many of these `pods` the agent needs in place of stable's.
-fn needed_of(pods: u32, agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &PodRecord) -> u32 {
+/// Limits `pods` to the number that the agent needs in place of missing stable pods.
+fn limit_to_need(pods: u32, agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &PodRecord) -> u32 {
     let Some(inherited) = record.inherited else { return 0 };
     let available = agent.stable_deployment.as_ref().map_or(0, |stable| stable.available.min(stable.desired));
     if inherited.is_rejected && available > 0 {
