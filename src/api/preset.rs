@@ -48,7 +48,7 @@ pub(crate) struct Safeguards {
     /// Whether Serin answers for the stable version that it holds back from another tool's release:
     /// it restarts, pins and tests that version, and replaces it if it cannot serve.
     pub(crate) maintains_stable: bool,
-    /// Whether a step ends although the candidate keeps pods or traffic that stable cannot take.
+    /// Whether a step ends although the candidate keeps extra pods, because stable lacks some.
     pub(crate) outlasts_stable: bool,
     /// Whether Istio routes use no subset between rollouts. Another team's rule can hide a subset.
     pub(crate) avoids_subsets: bool,

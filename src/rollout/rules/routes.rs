@@ -94,7 +94,7 @@ fn weight(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>) -> Option<W
 /// Whether the candidate keeps more than this `weight`, because stable has no pod to take the rest.
 pub(crate) fn exceed_for_stable(agent: &AgentContext<'_>, weight: Weight) -> bool {
     let routed = agent.routes.and_then(|routes| routes.weight);
-    agent.safeguards.outlasts_stable && agent.depends_on_candidate() && routed > Some(weight)
+    agent.depends_on_candidate() && routed > Some(weight)
 }
 
 /// The pods before the promotion. Stable keeps all of its own.
