@@ -63,13 +63,14 @@ fn traffic(view: &AgentView) -> Option<String> {
     if status.stable_version.is_none() || status.has_outage() || view.pods.is_some_and(|pods| pods.total().ready == 0) {
         return None;
     }
-    if status.details.old_stable_pods.is_some() {
+    let weight = status.rollout.as_ref().map_or(0, |rollout| rollout.delivered_weight.percent());
+    if status.details.old_stable_pods.is_some() && weight < 100 {
         return Some("not known, because stable may run two versions".to_owned());
     }
     if let Some(pods) = status.mode().words().traffic {
         return Some(pods.to_owned());
     }
-    let split = match status.rollout.as_ref().map_or(0, |rollout| rollout.delivered_weight.percent()) {
+    let split = match weight {
         0 => "100% stable".to_owned(),
         100 => "100% candidate".to_owned(),
         weight => format!("{}% stable, {weight}% candidate", 100 - weight),

@@ -122,12 +122,16 @@ fn old_pods_of_stable_do_not_count_as_its_version() {
     let mut agent = rolling_out();
     let warning = "stable still has 2 pods from before its last update, which may run another version";
     Arc::make_mut(&mut agent).set(&["status", "details"], json!({"oldStablePods": 2}));
-    let page = render_page(&AgentView::of_cluster(&agent, &objects(&state(), &deployments()), now()), now());
+    let mut view = AgentView::of_cluster(&agent, &objects(&state(), &deployments()), now());
+    let page = render_page(&view, now());
     for words in
         [warning, "not known, because stable may run two versions", "2/2 pods ready, including pods from before"]
     {
         assert!(page.contains(words), "{words}: {page}");
     }
+
+    view.status.rollout.as_mut().unwrap().delivered_weight = crate::ids::Weight::FULL;
+    assert!(render_page(&view, now()).contains("100% candidate"));
 }
 
 #[test]
