@@ -260,6 +260,7 @@ impl AgentStatus {
             let warning = format!("stable still has {pods} from before its last update, which may run another version");
             details.warnings.push(warning);
         }
+        details.has_inherited_pods = state.pods.inherited.is_some();
         details.candidate_name = state
             .active
             .as_ref()

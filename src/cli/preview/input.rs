@@ -237,7 +237,9 @@ impl PreviewInput {
 /// version includes the defaults that the API server adds.
 fn rejection_note(status: &AgentStatus) -> Option<String> {
     let name = status.last_rejection()?.candidate.name();
-    Some(format!("Serin has rejected {name}; if the rendered pods are that version again, no rollout starts"))
+    Some(format!(
+        "Serin has rejected {name}; if the rendered pods are that version or the stable one, no rollout starts"
+    ))
 }
 
 /// The two sides of a push, in a clone.

@@ -63,6 +63,9 @@ fn traffic(view: &AgentView) -> Option<String> {
     if status.stable_version.is_none() || status.has_outage() || view.pods.is_some_and(|pods| pods.total().ready == 0) {
         return None;
     }
+    if status.details.has_inherited_pods {
+        return Some("not known, because pods of an earlier candidate may still serve".to_owned());
+    }
     let weight = status.rollout.as_ref().map_or(0, |rollout| rollout.delivered_weight.percent());
     if status.details.old_stable_pods.is_some() && weight < 100 {
         return Some("not known, because stable may run two versions".to_owned());

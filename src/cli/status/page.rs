@@ -137,7 +137,10 @@ fn head(view: &AgentView, now: Timestamp) -> Vec<[String; 2]> {
         let available = pods.filter(|pods| pods.available < pods.ready);
         let available = available.map(|pods| format!(", {} available", pods.available)).unwrap_or_default();
         let pods = pods.map(|pods| format!(", {} pods ready", ready(pods))).unwrap_or_default();
-        let has_old_pods = side == AgentSide::Stable && status.details.old_stable_pods.is_some();
+        let has_old_pods = match side {
+            AgentSide::Stable => status.details.old_stable_pods.is_some(),
+            AgentSide::Candidate => status.details.has_inherited_pods,
+        };
         let old = if has_old_pods { ", including pods from before the update" } else { "" };
         line(side.omnia_variant(), Some(format!("{version}{pods}{old}{available}{connections}")));
     }

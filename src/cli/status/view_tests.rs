@@ -118,6 +118,16 @@ fn deployments() -> Vec<Arc<Object>> {
 }
 
 #[test]
+fn inherited_pods_do_not_count_as_the_candidate() {
+    let mut state = state();
+    state["pods"] = json!({"inherited": {}});
+    let page = render_page(&AgentView::of_cluster(&rolling_out(), &objects(&state, &deployments()), now()), now());
+    for words in ["pods of an earlier candidate may still serve", "1/2 pods ready, including pods from before"] {
+        assert!(page.contains(words), "{words}: {page}");
+    }
+}
+
+#[test]
 fn old_pods_of_stable_do_not_count_as_its_version() {
     let mut agent = rolling_out();
     let warning = "stable still has 2 pods from before its last update, which may run another version";

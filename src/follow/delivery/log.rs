@@ -3,6 +3,7 @@
 use crate::decision::RollbackReason;
 use crate::follow::assess::FollowInput;
 use crate::ids::CommitSha;
+use crate::rollout::state::active::Phase;
 use crate::rollout::state::delivery::{ChangeState, TrackedChange};
 use crate::rollout::state::followed::DeployRecord;
 use crate::rollout::status::details::StatusDetails;
@@ -97,13 +98,21 @@ fn end_previous_version(log: &mut [TrackedChange], seen: &FollowInput<'_>, recor
 /// `None`: the Deployment still has that version.
 fn end_of_previous_version(seen: &FollowInput<'_>, record: &DeployRecord) -> Option<ChangeState> {
     let previous = seen.before.digest().filter(|_| seen.is_new())?;
-    Some(if seen.is_stable(&seen.before) {
+    Some(if is_promotion_reverted(seen, record) {
+        ChangeState::RolledBack { version: previous.clone() }
+    } else if seen.is_stable(&seen.before) {
         if is_rollback_incomplete(seen) { ChangeState::Replaced } else { ChangeState::Released }
     } else if seen.state.rejection(previous).is_some() || seen.before.is_reverted() || seen.is_stable(record) {
         ChangeState::RolledBack { version: previous.clone() }
     } else {
         ChangeState::Replaced
     })
+}
+
+/// Whether the Deployment has returned to the version that a running promotion replaces.
+fn is_promotion_reverted(seen: &FollowInput<'_>, record: &DeployRecord) -> bool {
+    let Some(rollout) = &seen.state.active else { return false };
+    rollout.phase == Phase::Promoting && record.digest() == Some(&rollout.stable)
 }
 
 /// Whether the rolled-back version still serves, so that its revert has not been live.

@@ -39,6 +39,10 @@ pub(crate) struct StatusDetails {
     /// How many manual changes unsuspending overwrites. Set with the condition `Suspended`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) manual_changes: Option<usize>,
+    /// Whether the candidate's Deployment still has pods of an earlier candidate. Only the status
+    /// branch has it, because the cluster has the whole state.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_inherited_pods: bool,
     /// The name of the candidate, if that is not its title. Only the status branch has it, because
     /// the cluster has the whole state.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -104,7 +104,7 @@ async fn a_pipeline_waits_for_its_commits_and_people_abort_retry_and_promote() {
     let file = rendered.path().to_str().unwrap();
     let preview = ["preview", "serin", "--revert-path=app", "--default-namespace", &site.namespace, "--rendered", file];
     site.clone.pull();
-    serin(&preview, 0, "if the rendered pods are that version again, no rollout starts");
+    serin(&preview, 0, "if the rendered pods are that version or the stable one, no rollout starts");
     steer("retry", 0, "a new rollout");
     site.until_step(1).await;
     steer("promote", 0, "gets all traffic");

@@ -314,3 +314,30 @@ fn a_rollback_that_does_not_need_the_failing_stable_pod_is_not_reported_as_block
     });
     assert_eq!(Vec::from_iter(announced), ["the candidate's pods are deleted"]);
 }
+
+#[test]
+fn a_release_that_is_reverted_during_its_promotion_is_not_reported_as_live() {
+    let mut test = with_deadline(4, STEPS);
+    test.add_pod_fault("bot:2.0.0", json!({"startsIn": 20}));
+    let release = test.release("1.0.0", "2.0.0", 0);
+    test.seconds_until(|test| test.pods_of("agent-stable").contains("2.0.0"));
+    let revert = test.release("2.0.0", "1.0.0", 300);
+    test.assert_git_wait(&release, Some(ExitStatus::Findings), "rolled back");
+    test.assert_git_wait(&revert, Some(ExitStatus::Ok), "live");
+
+    // After the end of a promotion, a revert is a release of its own.
+    let release = test.release("1.0.0", "3.0.0", 900);
+    test.release("3.0.0", "1.0.0", 900);
+    test.assert_git_wait(&release, Some(ExitStatus::Ok), "was live");
+}
+
+#[test]
+fn the_status_says_while_the_candidate_has_inherited_pods() {
+    let mut test = without_stable_pods(STEPS);
+    test.release("2.0.0", "3.0.0", 0);
+    test.seconds_until(|test| test.message().contains("pods of an earlier candidate serve"));
+    let view = AgentView::of_cluster(&test.live_agent().unwrap(), &test.cluster.all_objects(), test.clock.now());
+    assert!(view.status.details.has_inherited_pods);
+    test.run_for(900);
+    assert!(!test.published("prod/agent/status.yaml").contains("hasInheritedPods"));
+}

@@ -310,3 +310,15 @@ fn a_released_commit_does_not_get_the_verdict_of_a_change_by_hand() {
     app.test.run_for(120);
     app.test.assert_git_wait(&good, PASSED, "was live");
 }
+
+#[test]
+fn a_commit_that_only_shares_a_failed_release_is_not_called_its_cause() {
+    let mut test = guarded("replicas: 2", STEPS);
+    let harmless = test.release("host: shop", "host: mall", 30);
+    let bad = test.release("brief", "rude", 300);
+    test.deploy();
+    test.run_for(60);
+    let shared = "counted as a part of a failed release";
+    test.assert_git_wait(&harmless, FAILED, shared);
+    assert!(!test.assert_git_wait(&bad, FAILED, "rolled back").output.contains(shared));
+}

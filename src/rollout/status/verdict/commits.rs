@@ -117,8 +117,17 @@ fn of_release(
         ChangeState::Released => CommitProgress::Released,
         ChangeState::Replaced => CommitProgress::Replaced,
         ChangeState::RolledBack { .. } => {
-            CommitProgress::Failed { message: rejection.map_or(WITHDRAWN.to_owned(), RejectedCandidate::summary) }
+            CommitProgress::Failed { message: rejection.map_or(WITHDRAWN.to_owned(), |it| failure_of(change, it)) }
         }
+    }
+}
+
+/// A commit shares the verdict of a later one, unless it is known to have been deployed before.
+fn failure_of(change: &TrackedChange, rejection: &RejectedCandidate) -> String {
+    let summary = rejection.summary();
+    match &rejection.candidate.commit {
+        Some(cause) if cause.hash != change.commit => format!("counted as a part of a failed release: {summary}"),
+        Some(_) | None => summary,
     }
 }
 
