@@ -115,7 +115,11 @@ pub(super) fn next_event(
     let Phase::Stepping(StepProgress { steps_done, .. }) = rollout.phase else {
         return Some(after_holds(None, "rolling update of stable", waits_for));
     };
-    let next = steps_done + 1;
+    let skipped = StatusDetails::read(agent).skipped_steps;
+    let mut next = steps_done + 1;
+    while skipped.contains(&next) {
+        next += 1;
+    }
     let what = match rollout.steps.get(next).and_then(Step::read) {
         Some(step) => format!("step {}: {step}", next + 1),
         None => "promotion".to_owned(),

@@ -21,7 +21,9 @@ static BEHIND: LazyLock<Regex> = LazyLock::new(|| pattern("; stable is (at least
 static UNTESTED: LazyLock<Regex> = LazyLock::new(|| pattern("no test tells the commits (.*?) apart"));
 
 /// Other words of 0.6.0, each with the current ones.
-const REWORDED: [(&str, &str); 5] = [
+const REWORDED: [(&str, &str); 7] = [
+    ("a quota has room for only", "a quota has room for at most"),
+    ("stable keeps its pods, and the candidate", "Serin does not scale stable down, and the candidate"),
     ("a verdict needs", "`verdict` needs"),
     ("its reply has several verdicts", "its reply has several grades"),
     ("the judge gave no verdict on", "the judge gave no usable reply for"),

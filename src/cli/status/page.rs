@@ -189,7 +189,9 @@ fn ready(pods: PodCounts) -> String {
 
 fn weight(view: &AgentView) -> Option<String> {
     let rollout = view.status.rollout.as_ref()?;
-    Some(format!("{}% desired, {}% delivered", rollout.desired_weight, rollout.delivered_weight))
+    // Among inherited pods, Serin counts only those that certainly run the candidate.
+    let bound = if view.status.details.has_inherited_pods { "at least " } else { "" };
+    Some(format!("{}% desired, {bound}{}% delivered", rollout.desired_weight, rollout.delivered_weight))
 }
 
 fn step_cells(step: &StepView, stopped: Option<usize>, now: Timestamp) -> [String; 4] {

@@ -88,6 +88,12 @@ pub(crate) fn test_steps(steps: &[Step]) -> Vec<usize> {
     found
 }
 
+/// The indexes of the steps after the current one that the rollout is going to skip.
+pub(crate) fn skipped_steps(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Vec<usize> {
+    let Some(current) = rollout.steps_done() else { return Vec::new() };
+    (current + 1..agent.steps().len()).filter(|step| next_step(agent, rollout, *step) != *step).collect()
+}
+
 /// Whether the current step ends without being done.
 pub(super) fn is_skipped(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> bool {
     rollout.steps_done().is_some_and(|current| next_step(agent, rollout, current) != current)

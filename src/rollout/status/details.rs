@@ -36,6 +36,9 @@ pub(crate) struct StatusDetails {
     /// Whether the candidate keeps serving in a rollback, because the pods of stable fail.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_rollback_blocked: bool,
+    /// The indexes of the later steps that the rollout is going to skip.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) skipped_steps: Vec<usize>,
     /// How many manual changes unsuspending overwrites. Set with the condition `Suspended`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) manual_changes: Option<usize>,

@@ -37,6 +37,7 @@ use crate::rollout::plan::Plan;
 use crate::rollout::rules::outcome::Transition;
 use crate::rollout::rules::pods::missing;
 use crate::rollout::rules::rollback;
+use crate::rollout::rules::step_selection::skipped_steps;
 use crate::rollout::state::active::{ActiveRollout, Phase, StepProgress};
 use crate::rollout::status::details::StatusDetails;
 use crate::rollout::status::report::RolloutReport;
@@ -92,6 +93,7 @@ pub(crate) fn render(
         warnings: Vec::from_iter(next.state.unguarded_warning()),
         old_stable_pods: old_stable_pods(agent),
         is_rollback_blocked: rollback::is_blocked(agent, &next.state),
+        skipped_steps: next.state.active.iter().flat_map(|rollout| skipped_steps(agent, rollout)).collect(),
         ..StatusDetails::default()
     };
     if !details.is_empty() {

@@ -153,7 +153,7 @@ fn lost_references(agent: &AgentContext<'_>, state: &RolloutState) -> Option<Sta
     let is_on_trial = state.active.as_ref().is_some_and(ActiveRollout::is_on_trial);
     let is_rejected = agent.candidate.as_ref().is_some_and(|candidate| state.rejection(&candidate.digest).is_some());
     let message = if is_on_trial && agent.safeguards.maintains_stable {
-        format!("{cause}; stable keeps its pods, and the candidate skips the timed pauses")
+        format!("{cause}; Serin does not scale stable down, and the candidate skips the timed pauses")
     } else if is_on_trial {
         format!("{cause}; restore that, or promote a version that does not need it")
     } else if has_pods || is_rejected || agent.total_replicas() == 0 {

@@ -341,3 +341,19 @@ fn the_status_says_while_the_candidate_has_inherited_pods() {
     test.run_for(900);
     assert!(!test.published("prod/agent/status.yaml").contains("hasInheritedPods"));
 }
+
+#[test]
+fn a_step_that_will_be_skipped_is_not_announced() {
+    let mut test = with_deadline(4, STEPS);
+    let next = |test: &AgentTest| {
+        let view = AgentView::of_cluster(&test.live_agent().unwrap(), &test.cluster.all_objects(), test.clock.now());
+        view.next.unwrap().what
+    };
+    test.release("1.0.0", "2.0.0", 0);
+    test.seconds_until(|test| test.message().starts_with("step 2"));
+    assert_eq!(next(&test), "step 3: setWeight 50");
+    test.steer("promote-after-tests", "/status/active/id");
+    test.run_for(5);
+    assert!(test.message().starts_with("step 2"), "{}", test.message());
+    assert_eq!(next(&test), "promotion");
+}
