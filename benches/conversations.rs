@@ -31,6 +31,7 @@ async fn main() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let url = format!("http://{}/chat", listener.local_addr().expect("an address"));
     tokio::spawn(axum::serve(listener, Router::new().route("/chat", post(answer))).into_future());
+    #[expect(deprecated, reason = "Serin is built with ring")]
     rustls::crypto::ring::default_provider().install_default().expect("the first provider");
 
     let mut table = Table::default();

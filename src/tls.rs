@@ -9,11 +9,17 @@ use std::time::Duration;
 
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::ring;
+use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, ClientConfig, ClientConnection, DigitallySignedStruct, RootCertStore, SignatureScheme};
+
+/// The cryptography of all TLS connections.
+#[expect(deprecated, reason = "deprecated for its lack of post-quantum key exchange; kube is built with ring too")]
+pub(crate) fn provider() -> Arc<CryptoProvider> {
+    Arc::new(ring::default_provider())
+}
 
 /// The TLS configuration with these certificates in PEM, in addition to those of the system.
 pub(crate) fn config(authorities: Option<&[u8]>) -> Result<ClientConfig, String> {
@@ -27,7 +33,7 @@ pub(crate) fn config(authorities: Option<&[u8]>) -> Result<ClientConfig, String>
     if roots.is_empty() {
         return Err("the system has no certificate authorities".to_owned());
     }
-    let provider = Arc::new(ring::default_provider());
+    let provider = provider();
     let builder = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), Arc::clone(&provider));
     let by_authority = builder.build().map_err(|error| error.to_string())?;
     let verifier = Arc::new(Verifier { by_authority, named });
@@ -75,7 +81,7 @@ pub(crate) fn certificate_fault_of(
 
 /// A TLS configuration for clients that need one even for `http`. It trusts no server.
 pub(crate) fn config_without_authorities() -> Result<ClientConfig, String> {
-    let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
+    let builder = ClientConfig::builder_with_provider(provider());
     let builder = builder.with_safe_default_protocol_versions().map_err(|error| error.to_string())?;
     Ok(builder.with_root_certificates(RootCertStore::empty()).with_no_client_auth())
 }

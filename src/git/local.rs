@@ -43,4 +43,5 @@ fn tip(path: &Path, name: &str) -> Option<Oid> {
 /// Opens a bare repository, or the repository of a working tree.
 fn open(path: &Path) -> Result<Repository, git2::Error> {
     Repository::open_ext(path, RepositoryOpenFlags::NO_SEARCH, std::iter::empty::<PathBuf>())
+        .and_then(super::format::in_known_format)
 }

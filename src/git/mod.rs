@@ -17,6 +17,7 @@ mod earlier_versions;
 mod environment;
 mod error;
 mod failure;
+mod format;
 mod ignore_file;
 mod ignored_paths;
 mod last_change;

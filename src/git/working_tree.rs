@@ -13,6 +13,7 @@ use git2::{ErrorCode, Repository};
 
 use super::SkippedEntry;
 use super::difference::MAX_DEPTH;
+use super::format::{has_unknown_format, in_known_format};
 use super::ignored_paths::IgnoredPaths;
 use super::objects::resolve_link;
 use crate::ids::TreePath;
@@ -94,7 +95,7 @@ impl WorkingTree {
     /// If the repository cannot be opened.
     pub fn around(here: &Path) -> Result<Self, WorkingTreeError> {
         let canonical = |path: &Path| fs::canonicalize(path).unwrap_or_else(|_| path.to_path_buf());
-        let (here, discovered) = (canonical(here), Repository::discover(here));
+        let (here, discovered) = (canonical(here), Repository::discover(here).and_then(in_known_format));
         if discovered.as_ref().is_err_and(has_unknown_format)
             && let Some(root) = here.ancestors().find(|directory| directory.join(".git").exists())
         {
@@ -218,12 +219,7 @@ impl WorkingTree {
 /// # Errors
 /// If the repository cannot be opened.
 pub(super) fn discover(here: &Path) -> Result<Option<Repository>, WorkingTreeError> {
-    opened(here, Repository::discover(here))
-}
-
-/// Whether the repository has SHA-256 ids, reftables, or another format that libgit2 lacks.
-fn has_unknown_format(error: &git2::Error) -> bool {
-    ["unknown object format", "unsupported extension"].iter().any(|words| error.message().contains(words))
+    opened(here, Repository::discover(here).and_then(in_known_format))
 }
 
 fn opened(here: &Path, discovered: Result<Repository, git2::Error>) -> Result<Option<Repository>, WorkingTreeError> {

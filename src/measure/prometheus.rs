@@ -73,7 +73,7 @@ pub(super) async fn measure_share(
     if of_all == 0.0 {
         return Err(NoValue::without_data(format!("totalQuery is 0; {NO_FINISHED_REQUEST}")));
     }
-    let share = Some(of_events / of_all).filter(|_| of_events <= of_all * MAX_EXTRAPOLATION).map(|it| it.min(1.0));
+    let share = (of_events <= of_all * MAX_EXTRAPOLATION).then(|| (of_events / of_all).min(1.0));
     let (samples, value) = (share.and_then(|share| Samples::of_share(share, of_all)), share.and_then(MetricValue::new));
     let value = value.filter(|_| samples.is_some()).ok_or_else(|| {
         format!(

@@ -80,7 +80,7 @@ impl<'a> FileWalk<'a> {
             return Ok(None);
         }
         self.changes += 1;
-        let change = Some(change).filter(|_| self.changes <= self.limit);
+        let change = (self.changes <= self.limit).then_some(change);
         self.from = change.as_ref().and_then(|change| change.parent.clone());
         Ok(change)
     }

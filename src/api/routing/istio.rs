@@ -148,7 +148,7 @@ impl IstioRouting {
         for narrowed in &mut matches {
             narrowed["headers"][&rule.header] = json!({(if rule.is_regex { "regex" } else { "exact" }): rule.value});
         }
-        let mut copy = Some(route).filter(|_| !matches.is_empty())?.clone();
+        let mut copy = (!matches.is_empty()).then(|| route.clone())?;
         copy["name"] = format!("{}{ADDED}{}", route["name"].as_str()?, rule.name).into();
         (copy["match"], copy["route"]) = (matches.into(), json!([destination]));
         Some(copy)

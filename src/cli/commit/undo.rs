@@ -63,7 +63,7 @@ pub(super) fn files_before(clone: &UserClone, commit: &CommitSha, tip: &CommitSh
     let changes = clone.read(&["diff", "--name-status", "--no-renames", "-z", parent.as_str(), commit.as_str()])?;
     let fields = Vec::from_iter(changes.split_terminator('\0'));
     let mut files = FileContents::new();
-    for change in fields.chunks_exact(2) {
+    for change in fields.as_chunks::<2>().0 {
         let path = TreePath::new(change[1]);
         // The user has undone it.
         if clone.is_same(&path, &parent, tip) {

@@ -16,7 +16,7 @@ pub(super) fn check(images: &ImageSettings, agents: &[Arc<Object>]) -> Option<Do
         return None;
     }
     let facade = images.facade.as_deref().unwrap_or(DEFAULT_FACADE_IMAGE);
-    let runtime = Some(DEFAULT_RUNTIME_IMAGE).filter(|_| !images.frameworks.contains_key(DEFAULT_FRAMEWORK));
+    let runtime = (!images.frameworks.contains_key(DEFAULT_FRAMEWORK)).then_some(DEFAULT_RUNTIME_IMAGE);
     let all = [facade].into_iter().chain(runtime).chain(images.frameworks.values().map(String::as_str));
     let moving: Vec<&str> = all.filter(|image| ImageRef::parse(image).is_latest()).collect();
     if moving.is_empty() {

@@ -106,7 +106,7 @@ pub struct PublishArgs {
 pub fn run(args: &PackArgs, given: &GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
     let PackCommand::Publish(args) = &args.command;
     let is_content = content::is_pack(&environment.current_dir.join(&args.directory));
-    let manifests = Some(args.directory.as_path()).filter(|_| !is_content && given.text("sources[].repo").is_none());
+    let manifests = (!is_content && given.text("sources[].repo").is_none()).then_some(args.directory.as_path());
     let given = &with_recorded_settings(given, environment, manifests, Reach::GitAndCluster);
     let (clone, base) = args.commit.open_clone(given, environment, CloneDepth::All)?;
     let checkout = Checkout::find(clone.root()).map_err(repository_failure)?;

@@ -24,7 +24,7 @@ pub(super) fn from_environment(server: &Uri, variable: impl Fn(&str) -> Option<S
         return None;
     }
     let excluded: Vec<&str> = excluded.into_iter().map(|it| it.trim_start_matches('*')).collect();
-    Matcher::builder().all("http://proxy").no(excluded.join(",")).build().intercept(server)?;
+    Matcher::builder().all("http://proxy").no(excluded.join(",")).build_lossy().intercept(server)?;
     Some(if proxy.contains("://") { proxy } else { format!("http://{proxy}") })
 }
 

@@ -57,7 +57,7 @@ pub(super) fn other_commits(seen: &FollowInput<'_>, record: &DeployRecord) -> Ve
     // commits is listed. Otherwise the previous annotation would count for the next version.
     let known = [seen.before.revision(), record.changes.applied.as_ref()];
     let reported = match &seen.delivery.named {
-        Some(named) => Some(named).filter(|_| !known.contains(&Some(named))),
+        Some(named) => (!known.contains(&Some(named))).then_some(named),
         None => record.revision().filter(|_| seen.is_new() || seen.before.revision().is_none()),
     };
     if let Some(commit) = reported.filter(|commit| others.iter().all(|other| other.commit != **commit)) {

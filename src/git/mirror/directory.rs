@@ -7,7 +7,7 @@ use std::fs::{self, File, TryLockError};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
-use git2::{ErrorCode, Oid, Repository, RepositoryInitOptions, RepositoryOpenFlags};
+use git2::{ErrorCode, ObjectFormat, Oid, RefFormat, Repository, RepositoryInitOptions, RepositoryOpenFlags};
 
 use crate::git::RepositoryError;
 use crate::git::address::RepoAddress;
@@ -165,7 +165,9 @@ impl MirrorDirectory {
             .and_then(|()| self.clear(address))
             .map_err(|error| GitFailure::Known(at_path(address, &self.path, &error)))?;
         let mut options = RepositoryInitOptions::new();
-        options.bare(true).external_template(false).initial_head("main");
+        options.bare(true).external_template(false).initial_head("main")?;
+        // Earlier versions of Serin must be able to open the mirror, whatever git's defaults are.
+        options.object_format(ObjectFormat::Sha1).ref_format(RefFormat::Files);
         Repository::init_opts(&self.path, &options).map_err(GitFailure::Mirror)
     }
 

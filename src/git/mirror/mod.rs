@@ -341,7 +341,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("config");
         let mut options = git2::RepositoryInitOptions::new();
-        let repository = git2::Repository::init_opts(&path, options.initial_head("main")).unwrap();
+        let repository = git2::Repository::init_opts(&path, options.initial_head("main").unwrap()).unwrap();
         let mirror = Mirror::open(MirrorSettings {
             address: RepoAddress::parse(path.to_str().unwrap(), Path::new("/")).unwrap(),
             revision: Revision::Branch(BranchName::new("main")),

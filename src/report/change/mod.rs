@@ -156,7 +156,7 @@ fn pack_texts(lookup: &Lookup<'_>, version: &Version) -> Result<Texts, String> {
     let files = lookup.find(version, &content)?.at("/data").and_then(Value::as_object).into_iter().flatten();
     let mut texts = Texts::new();
     for (name, text) in files.filter_map(|(name, text)| Some((name, text.as_str()?))) {
-        match Some(text).filter(|_| name == PACK_FILE).and_then(|text| serde_json::from_str(text).ok()) {
+        match (name == PACK_FILE).then_some(text).and_then(|text| serde_json::from_str(text).ok()) {
             Some(pack) => add_fields(&mut texts, &[], &pack),
             None => drop(texts.insert((VersionPart::Pack, name.clone()), text.to_owned())),
         }

@@ -209,7 +209,7 @@ impl Findings {
             }
             self.open.get_or_insert(open);
         }
-        let records = Some(watched.records()).filter(|_| watched.is_failing(metric))?;
+        let records = watched.is_failing(metric).then(|| watched.records())?;
         let message = judging::with_findings(&judging::failure(metric, records, &how_often(metric)), records);
         self.failure.get_or_insert_with(|| CandidateFailure {
             reason: RollbackReason::AnalysisFailed,

@@ -356,7 +356,7 @@ fn with_template(conversation: &Value) -> TempDir {
 fn peak_memory(directory: &TempDir, args: &[&str]) -> u64 {
     let measure = "import resource, subprocess, sys; subprocess.run(sys.argv[1:], stdout=subprocess.DEVNULL, check=True); \
         print(resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss)";
-    let mut command = Command::new("/usr/bin/python3");
+    let mut command = Command::new("python3");
     command.args(["-c", measure, env!("CARGO_BIN_EXE_serin"), "eval"]).args(args);
     let output = run(in_clone(&mut command, directory.path()).env("SERIN_AGENT_TOKEN", "t0ken"));
     output.stdout.trim().parse().expect(&output.stderr)

@@ -38,7 +38,7 @@ pub(crate) struct Browser {
 
 impl Browser {
     pub(crate) async fn start() -> Self {
-        let _already = rustls::crypto::ring::default_provider().install_default();
+        crate::support::certificates::install_provider();
         let (directory, port) = (process::scratch("browser"), process::free_port());
         let mut driver = Running::start(Path::new("chromedriver"), &[format!("--port={port}")], directory.join("log"));
         process::wait_for_port(port, &mut driver);

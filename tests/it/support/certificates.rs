@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair, date_time_ymd};
 use rustls::ServerConfig;
-use rustls::crypto::ring;
+use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use super::process;
@@ -21,6 +21,16 @@ pub(crate) enum Shown {
     OtherHost,
     /// Self-signed, like the ones of `openssl req -x509`.
     SelfSigned,
+}
+
+#[expect(deprecated, reason = "Serin is built with ring")]
+fn provider() -> CryptoProvider {
+    ring::default_provider()
+}
+
+/// Lets HTTP clients use TLS. Later calls have no effect.
+pub(crate) fn install_provider() {
+    let _already = provider().install_default();
 }
 
 /// A file with the certificate of the test CA.
@@ -57,7 +67,7 @@ pub(crate) fn server(shown: Shown) -> (Arc<ServerConfig>, String) {
     let pem = certificate.pem();
     let chain: Vec<CertificateDer<'static>> = [Some(certificate.der().clone()), chain].into_iter().flatten().collect();
     let key = PrivateKeyDer::try_from(key.serialize_der()).expect("a key");
-    let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    let config = ServerConfig::builder_with_provider(Arc::new(provider()))
         .with_safe_default_protocol_versions()
         .expect("versions")
         .with_no_client_auth()

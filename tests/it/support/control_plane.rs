@@ -175,7 +175,7 @@ impl ControlPlane {
     fn start() -> Self {
         // rustls is linked with two providers, so one has to be chosen. A second call has no
         // effect.
-        let _already = rustls::crypto::ring::default_provider().install_default();
+        crate::support::certificates::install_provider();
         let assets = assets();
         let directory = process::scratch("control-plane");
         let ports =

@@ -27,7 +27,7 @@ pub(crate) struct Gitea {
 
 impl Gitea {
     pub(crate) async fn start() -> Self {
-        let _already = rustls::crypto::ring::default_provider().install_default();
+        crate::support::certificates::install_provider();
         let (directory, port) = (tempfile::tempdir().expect("a directory"), process::free_port());
         let mut gitea = Self { server: None, port, token: String::new(), directory };
         let (root, url) = (gitea.directory.path(), gitea.url());

@@ -134,7 +134,7 @@ impl Pass<'_> {
         let limits = metrics.iter().filter_map(|it| Some((it.name.clone(), it.verdict.as_ref()?.max_samples)));
         let samples = self.verdicts(metrics, judging::open);
         let samples = samples.map(|message| WaitReason::Samples { message, max_samples: limits.collect() });
-        let failure = || Some(self.analysis.last_failure(self.agent)).filter(|_| !self.analysis.failures.is_empty());
+        let failure = || (!self.analysis.failures.is_empty()).then(|| self.analysis.last_failure(self.agent));
         StepOutcome::Waiting(Wait { reason: wait.reason.or_else(failure).or(samples), ..wait })
     }
 
@@ -236,7 +236,7 @@ impl Pass<'_> {
         let is_last = is_shown || is_repeated && (is_first_pass || metric.query.conversation().is_some());
         self.analysis.stopped_generation = is_last.then(|| self.agent.world.agent.generation());
         self.analysis.end_failed_run(earlier, message, start, self.number);
-        let until = Some(start).filter(|_| self.analysis.stopped_generation.is_none());
+        let until = self.analysis.stopped_generation.is_none().then_some(start);
         StepOutcome::Waiting(Wait { until, ..self.analysis.last_failure(self.agent).into() })
     }
 }

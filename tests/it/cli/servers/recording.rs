@@ -76,7 +76,7 @@ pub(super) fn recorded(name: &str) -> HttpServer {
 }
 
 async fn forward(url: &str, mut parts: Parts, body: String) -> Exchange {
-    let _installed = rustls::crypto::ring::default_provider().install_default();
+    crate::support::certificates::install_provider();
     let client = reqwest::Client::builder().no_proxy().build().unwrap();
     parts.headers.remove("host");
     let response = client

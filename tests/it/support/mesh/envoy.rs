@@ -38,7 +38,7 @@ impl Envoy {
         process::wait_for_port(port, &mut process);
         // The client wants a provider for TLS, although it does not use it. A second call has no
         // effect.
-        let _already = rustls::crypto::ring::default_provider().install_default();
+        crate::support::certificates::install_provider();
         let http = reqwest::Client::builder().no_proxy().build().expect("a client");
         let admin = format!("http://127.0.0.1:{admin}/stats?format=json&filter=version_text");
         Self { _process: process, files, port, admin, http }
