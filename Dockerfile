@@ -1,12 +1,12 @@
 # docker build --tag registry.example.com/serin:0.7.0 .
 # The base images have full names, because buildah has no default registry.
-FROM docker.io/library/rust:1.95-trixie AS build
+FROM docker.io/library/rust:1.100-trixie AS build
 WORKDIR /src
 COPY . .
 RUN cargo build --profile dist --locked --bin serin
 
 # The versions of the tests. Debian has no Helm, and its kustomize fails on some overlays.
-FROM docker.io/library/golang:1.26-trixie AS tools
+FROM docker.io/library/golang:1.27-trixie AS tools
 RUN CGO_ENABLED=0 go install sigs.k8s.io/kustomize/kustomize/v5@v5.8.1
 # Without -X, Helm reports no patch version, and charts can read that version.
 RUN CGO_ENABLED=0 go install -ldflags='-s -w -X helm.sh/helm/v4/internal/version.version=v4.2.0' helm.sh/helm/v4/cmd/helm@v4.2.0

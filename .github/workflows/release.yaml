@@ -23,8 +23,8 @@ jobs:
       matrix:
         # A program needs the glibc that it was built with. That of Debian 12 is older than that of the runner.
         include:
-          - { runner: ubuntu-24.04, container: "rust:1.95-bookworm" }
-          - { runner: ubuntu-24.04-arm, container: "rust:1.95-bookworm" }
+          - { runner: ubuntu-24.04, container: "rust:1.100-bookworm" }
+          - { runner: ubuntu-24.04-arm, container: "rust:1.100-bookworm" }
           - { runner: macos-15-intel, container: "" }
           - { runner: macos-15, container: "" }
     runs-on: ${{ matrix.runner }}
@@ -34,7 +34,7 @@ jobs:
         with:
           persist-credentials: false
       - if: runner.os == 'macOS'
-        run: rustup default 1.95
+        run: rustup default 1.100
       # The runner's user owns the checkout, and the container runs as root.
       - if: runner.os == 'Linux'
         run: git config --global --add safe.directory "$GITHUB_WORKSPACE"

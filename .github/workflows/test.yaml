@@ -28,8 +28,10 @@ jobs:
       - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
         with:
           init-shell: none
-      - run: rustup default 1.95
-      - run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends openssh-server prometheus python3-jsonschema python3-yaml
+      - run: rustup default 1.100
+      - run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends openssh-server prometheus
+      - name: Install Python
+        run: echo "$(tests/tools/install python)/bin" >>"$GITHUB_PATH"
       # Tests of full disks need user namespaces, and so does Chromium's sandbox.
       - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
       - run: tests/run
@@ -49,7 +51,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
         with:
           init-shell: none
-      - run: rustup default 1.95
+      - run: rustup default 1.100
       # Runs every stage of the Dockerfile, with the official base images.
       - run: tests/tools/build-images "$SERIN_TEST_IMAGES"
       - run: kind create cluster --name serin --config tests/tools/kind.yaml --kubeconfig "$SERIN_TEST_KUBECONFIG" --wait 3m

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Runs two Serin binaries on the same inputs, and prints their differences. See README.md."""
 
 import argparse

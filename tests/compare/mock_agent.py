@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Usage: mock_agent.py DIRECTORY BINARY...
 
 Serves the response in DIRECTORY on the loopback interface, and prints the output of `serin eval` for each binary.

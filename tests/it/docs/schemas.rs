@@ -132,7 +132,8 @@ fn the_schema_of_manifests_has_the_fields_of_the_crds() {
 fn errors(schema: &str, documents: &[Value]) -> Vec<Vec<String>> {
     let (schema, file) = (Path::new(ROOT).join("docs/schemas").join(schema), tempfile::NamedTempFile::new().unwrap());
     fs::write(&file, serde_json::to_vec(documents).unwrap()).unwrap();
-    let output = Command::new("/usr/bin/python3").args(["-c", VALIDATE]).args([&schema, file.path()]).output().unwrap();
+    let python = Path::new(ROOT).join("tests/tools/python");
+    let output = Command::new(python).args(["-c", VALIDATE]).args([&schema, file.path()]).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     serde_json::from_slice(&output.stdout).unwrap()
 }
@@ -166,7 +167,7 @@ fn documents_in_the_manual() -> Vec<Value> {
 }
 
 #[test]
-#[ignore = "needs python3-jsonschema"]
+#[ignore = "needs Python"]
 fn the_examples_and_the_manifests_in_the_manual_are_valid() {
     let mut manifests = documents_in_the_manual();
     // The overlays have patches, which lack required fields.
@@ -181,7 +182,7 @@ fn the_examples_and_the_manifests_in_the_manual_are_valid() {
 }
 
 #[test]
-#[ignore = "needs python3-jsonschema"]
+#[ignore = "needs Python"]
 fn a_mistake_in_a_manifest_is_reported() {
     let (agent, analysis) = (page("concepts/rollouts.md"), page("concepts/analyses.md"));
     let mistakes = [
@@ -202,7 +203,7 @@ fn a_mistake_in_a_manifest_is_reported() {
 }
 
 #[test]
-#[ignore = "needs python3-jsonschema"]
+#[ignore = "needs Python"]
 fn the_settings_in_the_manual_are_valid() {
     let is_settings = |it: &&Value| ["sources", "notifications", "freeze"].iter().any(|key| it.get(key).is_some());
     let documents = documents_in_the_manual();
@@ -213,7 +214,7 @@ fn the_settings_in_the_manual_are_valid() {
 }
 
 #[test]
-#[ignore = "needs python3-jsonschema"]
+#[ignore = "needs Python"]
 fn a_mistake_in_the_settings_is_reported() {
     // The chart sets `listen` and `mirrorDir` itself, so its schema does not have them.
     let valid =

@@ -1,7 +1,6 @@
 //! Compares our verdicts with those of a JSON Schema validator and PromptKit's schema.
 //!
-//! Needs `SERIN_TEST_CRDS`, a directory with `promptpack.schema.json`, and the Debian package
-//! `python3-jsonschema`.
+//! Needs `SERIN_TEST_CRDS`, a directory with `promptpack.schema.json`, and Python.
 
 use std::path::Path;
 use std::process::Command;
@@ -16,7 +15,12 @@ fn verdicts_are_those_of_the_published_schema() {
     let published = std::env::var_os("SERIN_TEST_CRDS").expect("SERIN_TEST_CRDS is set");
     let schema = Path::new(&published).join("promptpack.schema.json");
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools/generate_packs.py");
-    let output = Command::new("/usr/bin/python3").arg(script).arg(schema).arg(PACKS.to_string()).output().unwrap();
+    let output = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools/python"))
+        .arg(script)
+        .arg(schema)
+        .arg(PACKS.to_string())
+        .output()
+        .unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let (mut valid, mut invalid) = (0, 0);
     for line in std::str::from_utf8(&output.stdout).unwrap().lines() {
