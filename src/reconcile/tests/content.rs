@@ -206,7 +206,7 @@ fn each_kind_of_content_is_reverted_also_by_a_pull_request() {
         let mut test = one_agent();
         let before = test.files();
         let host = test.use_host(RequestPolicy { when: RequestUse::WhenRefused, merge: Some(MergeMethod::Squash) });
-        test.repository.protect(Some(&test.branch).filter(|_| is_protected));
+        test.repository.protect(is_protected.then_some(&test.branch));
         test.fail_candidates();
         test.push_files(&[(path, text)]);
         test.run_for(700);
