@@ -280,7 +280,8 @@ async fn without_any_push_releases_are_promoted_and_rolled_back_and_reverts_can_
     let serin = |arguments: &[&str], code: i32, words: &str| {
         let output =
             serin_in(site.clone.directory(), &[arguments, &[AGENT, "-n", &site.namespace, &kubeconfig]].concat());
-        assert!(output.code == code && output.stdout.contains(words), "{}{}", output.stdout, output.stderr);
+        let is_expected = output.code == code && output.stdout.contains(words);
+        assert!(is_expected, "{arguments:?} exits with {}: {}{}", output.code, output.stdout, output.stderr);
         site.announce();
     };
     let wait = |code, words| serin(&["wait", "--in-cluster", "--timeout=3m"], code, words);
@@ -290,6 +291,11 @@ async fn without_any_push_releases_are_promoted_and_rolled_back_and_reverts_can_
         let [(_, mut deployment), ..] = app(&site.namespace, AGENT, tag);
         deployment["metadata"]["annotations"] = json!({"serin.dev/revision": commit});
         site.edit("deployments", AGENT, &deployment).await;
+        site.announce();
+        site.until("Serin has fetched the release", || async {
+            site.get("agentrollouts", AGENT).await.unwrap_or_default()["status"]["followed"]["searched"] == commit
+        })
+        .await;
     };
     let wait_for_head = |timeout: &str, code, words: &str| {
         let arguments = ["wait", AGENT, "-n", &site.namespace, "--in-cluster", "--commit=HEAD", timeout, &kubeconfig];
@@ -319,10 +325,16 @@ async fn without_any_push_releases_are_promoted_and_rolled_back_and_reverts_can_
     release("3.0.0").await;
     end_with("abort").await;
     wait(1, "so revert commit");
+    // The verdict precedes the end of the rollback, and `serin retry` requires that end.
+    site.until("the rollback has ended", || async {
+        site.active_rollout().await.is_null() && site.rollout().await["active"] != true
+    })
+    .await;
     // The old verdict is no result of a retry.
     site.terminate().await;
     let retry = ["retry", AGENT, "-n", &site.namespace, "--yes", &kubeconfig];
-    assert_eq!(serin_in(site.clone.directory(), &retry).code, 0);
+    let output = serin_in(site.clone.directory(), &retry);
+    assert_eq!(output.code, 0, "{}", output.stderr);
     wait_for_head("--timeout=1s", 6, "waiting for Serin to fetch commit");
     site.start_with_flags(&flags).await;
     end_with("abort").await;
