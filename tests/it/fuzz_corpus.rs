@@ -114,7 +114,6 @@ fn mutate(input: &[u8], other: &[u8], numbers: &mut Numbers) -> Vec<u8> {
 }
 
 /// Holds the corpus and `rounds` mutations of each input to `property`.
-#[expect(clippy::print_stdout, reason = "how much was tried belongs to the output of the test")]
 fn hold(target: &str, rounds: usize, property: fn(&[u8])) {
     let corpus = corpus(target);
     let rounds = std::env::var("SERIN_FUZZ_ROUNDS").ok().and_then(|rounds| rounds.parse().ok()).unwrap_or(rounds);

@@ -1,8 +1,6 @@
 //! All integration tests, one binary. Those with `#[ignore]` need more than git, or take long:
 //! `tests/run` runs them.
 
-#![expect(clippy::unwrap_used, reason = "a test whose ground is missing fails, and says where")]
-
 /// The allocator of the `serin` binary. The fault search is a quarter faster with it.
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;

@@ -1,8 +1,6 @@
 //! Tests on real containers: a kubelet runs the image of Serin, which Helm has installed, and a pod
 //! sends requests through the Service of the agent. `tests/containers` runs them.
 
-#![expect(clippy::print_stdout, reason = "the tests print what they have measured, and the state after a failure")]
-
 mod follow;
 mod in_place;
 mod incidents;

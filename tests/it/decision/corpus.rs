@@ -2,8 +2,6 @@
 //!
 //! The expected data is computed without Serin's code. The snapshots show the changed lines.
 
-#![expect(clippy::unwrap_used, reason = "a test says what is wrong by panicking")]
-
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::fs;

@@ -1,7 +1,5 @@
 //! git finds the trailers of commit messages.
 
-#![expect(clippy::unwrap_used, reason = "a test says what is wrong by panicking")]
-
 use std::io::Write as _;
 use std::process::{Command, Stdio};
 

@@ -1,7 +1,5 @@
 //! Tests that every [`Repository`] passes, simulated or real.
 
-#![expect(clippy::unwrap_used, reason = "every case is a test; only its callers carry the attribute")]
-
 use std::collections::BTreeMap;
 
 use serin::git::{Author, NewCommit, Publication, PublishOutcome, Repository, RepositoryError, Revision};

@@ -1,7 +1,7 @@
 //! The environment of the integration tests: a real control plane with a simulated kubelet, real git
 //! servers, and functions that wait for a condition.
 
-#![expect(clippy::unwrap_used, reason = "a test whose ground is missing fails, and says where")]
+#![allow(clippy::unwrap_used, reason = "the benchmarks include this module, and clippy exempts only tests")]
 
 pub(crate) mod admission;
 pub(crate) mod api_proxy;
