@@ -4,7 +4,7 @@ use std::error::Error;
 use std::io;
 use std::time::Duration;
 
-use reqwest::header::{HeaderMap, RETRY_AFTER};
+use reqwest::header::{HeaderMap, HeaderValue, RETRY_AFTER};
 use reqwest::redirect::{Action, Attempt, Policy};
 use reqwest::{Client, ClientBuilder, Response, Url};
 use rustls::ClientConfig;
@@ -39,6 +39,13 @@ pub(crate) async fn read_body(mut response: Response, limit: usize) -> reqwest::
         body.extend_from_slice(&part);
     }
     Ok(body)
+}
+
+/// A user's text as the value of a header. `None`: it has a control character.
+///
+/// The conversions from strings also refuse characters outside of ASCII, which HTTP allows.
+pub(crate) fn header_value(text: &str) -> Option<HeaderValue> {
+    HeaderValue::from_bytes(text.as_bytes()).ok()
 }
 
 /// The number in a header.

@@ -5,11 +5,12 @@ use std::fmt;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use reqwest::Url;
-use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderName, HeaderValue};
+use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderName};
 use rustls::ClientConfig;
 use serde_json::Value;
 
 use crate::api::analysis::provider_text::parse_url;
+use crate::http::header_value;
 use crate::object::Object;
 use crate::tls;
 
@@ -189,7 +190,7 @@ impl Credentials {
 
     /// Adds the header that the field `name` is for.
     fn add(&mut self, name: &str, header: HeaderName, value: &str) -> Result<(), String> {
-        let mut value = HeaderValue::try_from(value).map_err(|_| format!("{name} has invalid characters"))?;
+        let mut value = header_value(value).ok_or_else(|| format!("{name} has invalid characters"))?;
         value.set_sensitive(true);
         self.headers.insert(header, value);
         Ok(())

@@ -11,6 +11,7 @@ use crate::api::analysis::json_path;
 use crate::api::analysis::metric_providers::web::{WebMethod, WebQuery};
 use crate::api::analysis::provider_text::parse_url;
 use crate::api::analysis::verdict::Samples;
+use crate::http::header_value;
 use crate::ids::MetricValue;
 use crate::rollout::input::measurement::{MeasuredDetails, MeasuredValue};
 
@@ -86,7 +87,7 @@ async fn send(
     };
     let mut headers = HeaderMap::new();
     for (name, value) in &query.headers {
-        let header = HeaderName::try_from(name).ok().zip(HeaderValue::try_from(value).ok());
+        let header = HeaderName::try_from(name).ok().zip(header_value(value));
         let (name, value) = header.ok_or_else(|| format!("invalid name or value of header {name:?}"))?;
         headers.insert(name, value);
     }

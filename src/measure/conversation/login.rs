@@ -17,6 +17,7 @@ use super::line::Line;
 use crate::api::analysis::conversation::http_api::LoginRequest;
 use crate::api::analysis::conversation::http_template::{PASSWORD, RequestValues, USERNAME};
 use crate::api::analysis::json_path;
+use crate::http::header_value;
 use crate::measure::client::{HttpClient, read};
 use crate::measure::credentials::OAuthClient;
 use crate::measure::{Credentials, HttpMetricSource};
@@ -302,7 +303,7 @@ impl AgentLogin {
     fn bearer(&self, token: &Value) -> Option<LoginGrant> {
         let token = token.as_str().filter(|token| !token.is_empty())?.trim_start_matches("Bearer ");
         self.issued.lock().push(token.to_owned());
-        let mut header = HeaderValue::try_from(format!("Bearer {token}")).ok()?;
+        let mut header = header_value(&format!("Bearer {token}"))?;
         header.set_sensitive(true);
         Some(LoginGrant { token: Some(header), ..LoginGrant::default() })
     }

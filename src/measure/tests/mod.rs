@@ -171,6 +171,10 @@ async fn a_web_metric_sends_its_headers_and_no_body() {
     assert!(request.starts_with("POST /score?a=b HTTP/1.1\r\nx-agent: shop\r\n"), "{request}");
     assert!(request.contains("\r\ncontent-length: 0\r\n") && request.ends_with("\r\n\r\n"), "{request}");
 
+    query.headers = BTreeMap::from([("X-Agent".to_owned(), "café".to_owned())]);
+    assert_eq!(measure(query.clone(), None).await, Ok(0.5));
+    assert!(server.requests()[1].contains("\r\nx-agent: café\r\n"));
+
     query.headers = BTreeMap::from([("X-Agent".to_owned(), "a\nb".to_owned())]);
     assert_eq!(measure(query, None).await, Err("invalid name or value of header \"X-Agent\"".to_owned()));
 }

@@ -73,6 +73,39 @@ fn two_agents_are_shown_side_by_side() {
 }
 
 #[test]
+fn headers_outside_of_ascii_are_sent_as_utf_8() {
+    let reply = |headers: HeaderMap| async move {
+        let text = |name: &str| String::from_utf8_lossy(headers[name].as_bytes()).into_owned();
+        json!({"answer": format!("{} of {}", text("x-user"), text("x-team"))}).to_string()
+    };
+    let server = HttpServer::start(0, None, Router::new().route("/chat", post(reply)));
+    let conversation = json!({
+        "protocol": "http",
+        "path": "/chat",
+        "http": {"headers": {"x-user": "José"}, "body": {"text": "{{message}}"}, "answerPath": "{.answer}"},
+        "tests": [{"turns": [{"message": "Who am I?", "assert": [{"type": "equals", "value": "José of Zürich"}]}]}],
+    });
+    let metric = json!({
+        "name": "smoke",
+        "interval": "1m",
+        "count": 1,
+        "successCondition": "result[0] >= 1",
+        "provider": {"conversation": conversation},
+    });
+    let analysis = json!({
+        "apiVersion": "omnia.altairalabs.ai/v1alpha1",
+        "kind": "RolloutAnalysis",
+        "metadata": {"name": "smoke", "namespace": "shop"},
+        "spec": {"metrics": [metric]},
+    });
+    let directory = tempfile::tempdir().unwrap();
+    fs::write(directory.path().join("smoke.yaml"), analysis.to_string()).unwrap();
+    let url = format!("http://127.0.0.1:{}", server.port);
+    let output = eval(&directory, &["smoke.yaml", "--url", &url, "-H", "x-team: Zürich"]);
+    assert_eq!(output.code, 0, "{}{}", output.stdout, output.stderr);
+}
+
+#[test]
 fn each_problem_has_its_exit_code() {
     let (directory, (_agent, url)) = (manifests(), saying("Ann: 5 days"));
     for (args, code, text) in [

@@ -1,7 +1,7 @@
 //! The agent's own API, as `http` of the template describes it.
 
 use async_trait::async_trait;
-use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
+use reqwest::header::{HeaderMap, HeaderName};
 use serde_json::Value;
 use uuid::Uuid;
 
@@ -14,6 +14,7 @@ use crate::api::analysis::conversation::http_template::{
 };
 use crate::api::analysis::conversation::{Answer, TestTurn};
 use crate::api::analysis::json_path;
+use crate::http::header_value;
 use crate::measure::conversation::events::CUT_OFF;
 use crate::measure::conversation::line::Line;
 use crate::measure::conversation::response::AgentResponse;
@@ -67,7 +68,7 @@ impl<'a> HttpSession<'a> {
         let mut headers = HeaderMap::new();
         for (name, value) in &self.api.headers {
             let Some(value) = self.values.text(value) else { continue };
-            let header = HeaderName::try_from(name).ok().zip(HeaderValue::try_from(value).ok());
+            let header = HeaderName::try_from(name).ok().zip(header_value(&value));
             let (name, value) = header.ok_or_else(|| format!("the header {name} has an invalid value"))?;
             headers.insert(name, value);
         }
