@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use hyper::Uri;
 use kube::config::{InferConfigError, KubeConfigOptions, Kubeconfig, KubeconfigError};
 
-use super::proxy;
+use super::{identity, proxy};
 use crate::chain::Chain;
 
 /// The server and its credentials.
@@ -103,8 +103,8 @@ pub enum ConnectError {
         #[source]
         source: kube::Error,
     },
-    /// The certificates, the key or the proxy are invalid.
-    #[error("invalid certificate, key or proxy in the configuration of the cluster")]
+    /// The certificates, the key, the token or the proxy are invalid.
+    #[error("invalid certificate, key, token or proxy in the configuration of the cluster")]
     Client {
         /// Why.
         #[source]
@@ -133,6 +133,9 @@ pub(super) async fn client(connection: &Connection) -> Result<kube::Client, Conn
     };
     config.proxy_url = connection.proxy(&config.cluster_url)?;
     config.default_retry = false;
+    identity::check_token(&config).map_err(|source| ConnectError::Client { source })?;
+    identity::impersonate_by_headers(&mut config)
+        .map_err(|error| ConnectError::Client { source: kube::Error::HttpError(error) })?;
     let agent = concat!("serin/", env!("CARGO_PKG_VERSION"));
     config.headers.push((
         "user-agent".parse().expect("a header name"),

@@ -11,6 +11,7 @@ mod error;
 mod events;
 mod freshness;
 mod hidden_names;
+mod identity;
 mod informer;
 mod inspect;
 mod list;

@@ -39,3 +39,31 @@ fn a_missing_program_for_credentials_is_named() {
     let output = status(|config| config["users"][0]["user"] = json!({"exec": exec}), &[]);
     assert!(output.stderr.contains("cannot get credentials from `corp-login`"), "{}", output.stderr);
 }
+
+#[test]
+#[ignore = "needs a control plane"]
+fn an_identity_outside_of_ascii_is_impersonated() {
+    let with_groups = |groups: &[&str]| {
+        let impersonate = |config: &mut Value| {
+            let user = &mut config["users"][0]["user"];
+            user["as"] = "josé".into();
+            user["as-groups"] = groups.into();
+            user["as-user-extra"] = json!({"example.com/office": ["Zürich"]});
+        };
+        status(impersonate, &[])
+    };
+    let allowed = with_groups(&["Geschäftsführung", "system:masters"]);
+    assert_eq!(allowed.code, 0, "{}", allowed.stderr);
+    let denied = with_groups(&["Geschäftsführung"]);
+    assert!(denied.code != 0 && denied.stderr.contains("josé"), "{}", denied.stderr);
+}
+
+#[test]
+#[ignore = "needs a control plane"]
+fn a_token_with_invalid_characters_is_refused_and_not_shown() {
+    for token in ["s3cret…", "s3cret\n"] {
+        let output = status(|config| config["users"][0]["user"] = json!({"token": token}), &[]);
+        assert!(output.code == 4 && output.stderr.contains("invalid bearer token"), "{}", output.stderr);
+        assert!(!output.stderr.contains("s3cret"), "{}", output.stderr);
+    }
+}
