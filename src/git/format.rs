@@ -16,7 +16,8 @@ pub(super) fn in_known_format(repository: Repository) -> Result<Repository, Erro
     if repository.object_format() != ObjectFormat::Sha1 {
         return Err(Error::from_str(&format!("{UNKNOWN_OBJECT_FORMAT} 'sha256'")));
     }
-    if repository.commondir().join("reftable").is_dir() {
+    let storage = repository.config().and_then(|config| config.get_string("extensions.refstorage"));
+    if storage.is_ok_and(|storage| storage != "files") {
         return Err(Error::from_str(&format!("{UNSUPPORTED_EXTENSION} name extensions.refstorage")));
     }
     Ok(repository)
@@ -44,6 +45,7 @@ mod tests {
             let mut options = RepositoryInitOptions::new();
             options.object_format(objects).ref_format(references);
             let repository = Repository::init_opts(directory.path(), &options).unwrap();
+            std::fs::create_dir_all(repository.path().join("reftable")).unwrap();
             let refusal = in_known_format(repository).err();
             assert_eq!(refusal.as_ref().map(has_unknown_format), is_unknown.then_some(true));
         }

@@ -15,10 +15,16 @@ pub(super) fn local_tip(mirror: &Repository, name: &str) -> Option<Oid> {
 pub(super) fn set_ref(mirror: &Repository, name: &str, target: Option<Oid>) -> Result<(), GitFailure> {
     let set = match target {
         Some(target) if local_tip(mirror, name) == Some(target) => Ok(()),
-        Some(target) => mirror.reference(name, target, true, "serin: fetch").map(|_| ()),
+        Some(target) => point_at_existing(mirror, name, target),
         None => mirror.find_reference(name).map_or(Ok(()), |mut found| found.delete()),
     };
     set.map_err(GitFailure::Mirror)
+}
+
+/// Fails if the mirror lacks `target`. `main` turns off libgit2's own check.
+fn point_at_existing(mirror: &Repository, name: &str, target: Oid) -> Result<(), git2::Error> {
+    mirror.odb()?.read_header(target)?;
+    mirror.reference(name, target, true, "serin: fetch").map(drop)
 }
 
 /// The ref of the remote for a branch.

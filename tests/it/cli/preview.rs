@@ -29,6 +29,23 @@ fn quickstart() -> Clone {
 }
 
 #[test]
+fn a_tree_that_has_a_name_twice_is_read() {
+    let clone = quickstart();
+    clone.write("NOTES", "no manifest\n");
+    clone.commit("add notes");
+    let entries = process::scratch("entries").join("list");
+    let (all, notes) = (clone.git(&["ls-tree", "HEAD"]), clone.git(&["ls-tree", "HEAD", "NOTES"]));
+    std::fs::write(&entries, format!("{}\n{}\n", all.trim_end(), notes.trim_end())).unwrap();
+    let entries = std::fs::File::open(entries).unwrap();
+    let tree = hermetic_git().current_dir(clone.directory()).arg("mktree").stdin(entries).output().unwrap().stdout;
+    let tree = String::from_utf8(tree).unwrap();
+    let commit = clone.git(&["commit-tree", "-p", "HEAD", "-m", "repeat a name", tree.trim_end()]);
+
+    let output = serin_in(clone.directory(), &["preview", "--rev", &format!("HEAD..{}", commit.trim_end())]);
+    assert_eq!((output.code, output.stdout.as_str()), (0, "no manifest changes\n"), "{}", output.stderr);
+}
+
+#[test]
 #[ignore = "slow"]
 fn an_edit_is_followed_to_its_end_before_it_is_pushed() {
     let clone = quickstart();
