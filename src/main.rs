@@ -24,17 +24,10 @@ fn tidy_no_proxy() {
     }
 }
 
-/// git accepts a tree that has a name twice, and old histories have such trees. libgit2 reads them
-/// only without this check, which also covers the objects that a new tree, commit or ref names.
-/// Serin has read or written these before.
 #[expect(unsafe_code, reason = "no other thread uses libgit2 yet")]
-fn read_trees_like_git() {
-    // SAFETY: `main` calls this before any thread starts.
-    unsafe { git2::opts::strict_object_creation(false) };
-}
-
 fn main() -> ExitCode {
     tidy_no_proxy();
-    read_trees_like_git();
+    // SAFETY: no thread has started.
+    unsafe { serin::git::read_trees_like_git() };
     serin::cli::main().into()
 }

@@ -28,6 +28,19 @@ pub(super) fn has_unknown_format(error: &Error) -> bool {
     [UNKNOWN_OBJECT_FORMAT, UNSUPPORTED_EXTENSION].iter().any(|words| error.message().contains(words))
 }
 
+/// Lets libgit2 read a tree that has a name twice, as git does. Old histories have such trees.
+///
+/// libgit2 then also stops checking that the objects exist which a new tree, commit or ref names.
+/// Serin reads or writes these objects first.
+///
+/// # Safety
+/// No other thread may use libgit2 during the call.
+#[expect(unsafe_code, reason = "libgit2 keeps the option in a global variable")]
+pub unsafe fn read_trees_like_git() {
+    // SAFETY: the caller guarantees it.
+    unsafe { git2::opts::strict_object_creation(false) };
+}
+
 #[cfg(test)]
 mod tests {
     use git2::{RefFormat, RepositoryInitOptions};
