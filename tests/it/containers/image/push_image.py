@@ -22,11 +22,19 @@ PUSHED_LAYER = Path("/tmp/layer.json")
 Descriptor = dict[str, str | int]
 
 
+def shared_libraries() -> set[str]:
+    """Those of Python and of its loaded extension modules. This script imports all that the agent requires."""
+    files = [getattr(module, "__file__", None) or "" for module in sys.modules.values()]
+    extensions = [file for file in files if file.endswith(".so")]
+    return set(re.findall(r"(/\S+) \(0x", subprocess.check_output(["ldd", sys.executable, *extensions], text=True)))
+
+
 def create_layer() -> bytes:
     """Contains only the agent and Python, so that the kubelet pulls it quickly."""
-    libraries = re.findall(r"/\S+", subprocess.check_output(["ldd", sys.executable], text=True))
-    paths = [os.path.normpath(path)[1:] for path in [AGENT, sys.executable, sysconfig.get_path("stdlib"), *libraries]]
-    return subprocess.check_output(["tar", "--create", "--dereference", "--directory=/", *paths])
+    files = [AGENT, sys.executable, sysconfig.get_path("stdlib"), *shared_libraries()]
+    paths = sorted({os.path.normpath(file)[1:] for file in files})
+    unused = [f"--exclude={name}" for name in ["site-packages", "ensurepip", "idlelib", "config-3.*"]]
+    return subprocess.check_output(["tar", "--create", "--dereference", "--directory=/", *unused, *paths])
 
 
 def put(url: str, media_type: str, content: bytes) -> None:
