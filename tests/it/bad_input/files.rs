@@ -18,7 +18,7 @@ use serin::ids::{BranchName, SourceName, TreePath};
 use serin::manifest::{Namespaces, Rules, Schemas};
 use serin::reconcile::source::{Source, SourceOptions};
 
-use crate::support::git_clone::hermetic_git;
+use crate::support::git_clone::{git_with_input, hermetic_git};
 use crate::support::git_server::{GitServer, Protocol};
 use crate::support::process;
 
@@ -175,18 +175,6 @@ fn large_repository() -> PathBuf {
     directory
 }
 
-fn process_input(directory: &Path, arguments: &[&str], input: &str) -> String {
-    let mut command = hermetic_git()
-        .current_dir(directory)
-        .args(arguments)
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .spawn()
-        .unwrap();
-    command.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
-    String::from_utf8(command.wait_with_output().unwrap().stdout).unwrap().trim_end().to_owned()
-}
-
 /// The peak memory of a process in KiB. `None` after its end.
 fn peak(child: &Child) -> Option<u64> {
     let status = fs::read_to_string(format!("/proc/{}/status", child.id())).ok()?;
@@ -313,9 +301,9 @@ fn at_scale_a_file_of_a_gigabyte_in_git_is_reported_and_not_loaded() {
     }
     drop(input);
     let large = String::from_utf8(hash.wait_with_output().unwrap().stdout).unwrap().trim_end().to_owned();
-    let small = process_input(&bare, &["hash-object", "-w", "--stdin"], &map("small"));
+    let small = git_with_input(&bare, &["hash-object", "-w", "--stdin"], map("small").as_bytes());
     let entries = format!("100644 blob {large}\tlarge.yaml\n100644 blob {small}\tsmall.yaml\n");
-    let tree = process_input(&bare, &["mktree"], &entries);
+    let tree = git_with_input(&bare, &["mktree"], entries.as_bytes());
     let commit = server.git("shop", &["commit-tree", "-m", "x", &tree]);
     server.git("shop", &["update-ref", "refs/heads/main", &commit]);
 

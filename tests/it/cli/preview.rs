@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::cli::program::{Output, in_clone, run, serin_in};
 use crate::support::control_plane::User;
-use crate::support::git_clone::{Clone, hermetic_git};
+use crate::support::git_clone::{Clone, git_with_input, hermetic_git};
 use crate::support::manifests::{Manifest, config_map, without_preset};
 use crate::support::process::{self, Running};
 use crate::support::site::{AGENT, AGENT_FILE, Site};
@@ -33,13 +33,10 @@ fn a_tree_that_has_a_name_twice_is_read() {
     let clone = quickstart();
     clone.write("NOTES", "no manifest\n");
     clone.commit("add notes");
-    let entries = process::scratch("entries").join("list");
     let (all, notes) = (clone.git(&["ls-tree", "HEAD"]), clone.git(&["ls-tree", "HEAD", "NOTES"]));
-    std::fs::write(&entries, format!("{}\n{}\n", all.trim_end(), notes.trim_end())).unwrap();
-    let entries = std::fs::File::open(entries).unwrap();
-    let tree = hermetic_git().current_dir(clone.directory()).arg("mktree").stdin(entries).output().unwrap().stdout;
-    let tree = String::from_utf8(tree).unwrap();
-    let commit = clone.git(&["commit-tree", "-p", "HEAD", "-m", "repeat a name", tree.trim_end()]);
+    let entries = format!("{}\n{}\n", all.trim_end(), notes.trim_end());
+    let tree = git_with_input(clone.directory(), &["mktree"], entries.as_bytes());
+    let commit = clone.git(&["commit-tree", "-p", "HEAD", "-m", "repeat a name", &tree]);
 
     let output = serin_in(clone.directory(), &["preview", "--rev", &format!("HEAD..{}", commit.trim_end())]);
     assert_eq!((output.code, output.stdout.as_str()), (0, "no manifest changes\n"), "{}", output.stderr);

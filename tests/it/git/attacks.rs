@@ -5,13 +5,13 @@ use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::Duration;
 
 use flate2::Compression;
 use flate2::write::ZlibEncoder;
 
-use crate::support::git_clone::hermetic_git;
+use crate::support::git_clone::git_with_input;
 use crate::support::git_remotes::{NAME, Real, Remote as _, Way};
 use crate::support::git_server::Protocol;
 use crate::support::middleman::Middleman;
@@ -64,13 +64,7 @@ impl Attacked {
 
 /// Runs git in the repository of the server with an input.
 fn git(remote: &Real, arguments: &[&str], input: &[u8]) -> String {
-    let mut command = hermetic_git();
-    command.current_dir(remote.server.repository(NAME)).args(arguments);
-    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("git");
-    child.stdin.take().expect("a pipe").write_all(input).expect("an input");
-    let output = child.wait_with_output().expect("git");
-    assert!(output.status.success(), "{arguments:?}");
-    String::from_utf8(output.stdout).expect("UTF-8").trim_end().to_owned()
+    git_with_input(&remote.server.repository(NAME), arguments, input)
 }
 
 /// Adds three objects to the repository of the server, in a pack of a few hundred bytes: one of 64 KiB,

@@ -1,7 +1,8 @@
 //! A person's clone of a repository, used with the git command line.
 
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use super::process;
 
@@ -29,6 +30,17 @@ pub(crate) fn hermetic_git() -> Command {
     }
     command.envs(HERMETIC);
     command
+}
+
+/// Runs git in `directory` with `input` on its standard input, and returns its output.
+pub(crate) fn git_with_input(directory: &Path, arguments: &[&str], input: &[u8]) -> String {
+    let mut command = hermetic_git();
+    command.current_dir(directory).args(arguments);
+    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("git");
+    child.stdin.take().expect("a pipe").write_all(input).expect("an input");
+    let output = child.wait_with_output().expect("git");
+    assert!(output.status.success(), "{arguments:?}");
+    String::from_utf8(output.stdout).expect("UTF-8").trim_end().to_owned()
 }
 
 /// A clone with a work tree.
