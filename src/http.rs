@@ -41,9 +41,9 @@ pub(crate) async fn read_body(mut response: Response, limit: usize) -> reqwest::
     Ok(body)
 }
 
-/// A user's text as the value of a header. `None`: it has a control character.
+/// Converts a user's text to a header value. Returns `None` if it has an invalid control character.
 ///
-/// The conversions from strings also refuse characters outside of ASCII, which HTTP allows.
+/// Use this instead of `HeaderValue::from_str` or `try_from`, which reject non-ASCII text.
 pub(crate) fn header_value(text: &str) -> Option<HeaderValue> {
     HeaderValue::from_bytes(text.as_bytes()).ok()
 }

@@ -28,10 +28,10 @@ pub(super) fn has_unknown_format(error: &Error) -> bool {
     [UNKNOWN_OBJECT_FORMAT, UNSUPPORTED_EXTENSION].iter().any(|words| error.message().contains(words))
 }
 
-/// Lets libgit2 read a tree that has a name twice, as git does. Old histories have such trees.
+/// Lets libgit2 read trees with duplicate entries, as git does. Old commits can have such trees.
 ///
-/// libgit2 then also stops checking that the objects exist which a new tree, commit or ref names.
-/// Serin reads or writes these objects first.
+/// The same option controls whether libgit2 checks that a new tree, commit or ref points to
+/// existing objects. Code that creates one must therefore read or write those objects first.
 ///
 /// # Safety
 /// No other thread may use libgit2 during the call.
@@ -58,6 +58,7 @@ mod tests {
             let mut options = RepositoryInitOptions::new();
             options.object_format(objects).ref_format(references);
             let repository = Repository::init_opts(directory.path(), &options).unwrap();
+            // A leftover directory does not change the format.
             std::fs::create_dir_all(repository.path().join("reftable")).unwrap();
             let refusal = in_known_format(repository).err();
             assert_eq!(refusal.as_ref().map(has_unknown_format), is_unknown.then_some(true));

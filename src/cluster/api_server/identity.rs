@@ -6,7 +6,7 @@ use kube::client::AuthError;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use secrecy::ExposeSecret as _;
 
-/// Refuses a token that is no valid header value. kube would panic.
+/// Returns an error if the token is not a valid header value, because kube panics on such a token.
 pub(super) fn check_token(config: &Config) -> Result<(), kube::Error> {
     let Some(token) = &config.auth_info.token else { return Ok(()) };
     match HeaderValue::from_str(token.expose_secret()) {
@@ -15,8 +15,8 @@ pub(super) fn check_token(config: &Config) -> Result<(), kube::Error> {
     }
 }
 
-/// Turns the identity to impersonate into headers. kube would refuse names outside of ASCII, which
-/// kubectl and the API server accept.
+/// Moves the impersonation fields of the kubeconfig into request headers. kube's own conversion
+/// rejects non-ASCII names, which the API server accepts.
 pub(super) fn impersonate_by_headers(config: &mut Config) -> Result<(), hyper::http::Error> {
     let user = &mut config.auth_info;
     let mut fields = vec![

@@ -21,7 +21,8 @@ pub(super) fn set_ref(mirror: &Repository, name: &str, target: Option<Oid>) -> R
     set.map_err(GitFailure::Mirror)
 }
 
-/// Fails if the mirror lacks `target`. `main` turns off libgit2's own check.
+/// Points a ref to `target`, and fails if the mirror lacks that object. libgit2 does not check this
+/// after [`read_trees_like_git`](crate::git::read_trees_like_git).
 fn point_at_existing(mirror: &Repository, name: &str, target: Oid) -> Result<(), git2::Error> {
     mirror.odb()?.read_header(target)?;
     mirror.reference(name, target, true, "serin: fetch").map(drop)

@@ -325,7 +325,7 @@ async fn without_any_push_releases_are_promoted_and_rolled_back_and_reverts_can_
     release("3.0.0").await;
     end_with("abort").await;
     wait(1, "so revert commit");
-    // The verdict precedes the end of the rollback, and `serin retry` requires that end.
+    // `serin wait` can return during the rollback, and `serin retry` fails until it has ended.
     site.until("the rollback has ended", || async {
         site.active_rollout().await.is_null() && site.rollout().await["active"] != true
     })

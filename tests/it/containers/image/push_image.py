@@ -23,7 +23,10 @@ Descriptor = dict[str, str | int]
 
 
 def shared_libraries() -> set[str]:
-    """Those of Python and of its loaded extension modules. This script imports all that the agent requires."""
+    """Returns the shared libraries of Python and of the extension modules that this script has loaded.
+
+    The agent requires no other extension module.
+    """
     files = [getattr(module, "__file__", None) or "" for module in sys.modules.values()]
     extensions = [file for file in files if file.endswith(".so")]
     return set(re.findall(r"(/\S+) \(0x", subprocess.check_output(["ldd", sys.executable, *extensions], text=True)))
