@@ -24,10 +24,7 @@ fn tidy_no_proxy() {
     }
 }
 
-#[expect(unsafe_code, reason = "no other thread uses libgit2 yet")]
 fn main() -> ExitCode {
     tidy_no_proxy();
-    // SAFETY: no thread has started.
-    unsafe { serin::git::read_trees_like_git() };
     serin::cli::main().into()
 }

@@ -2,6 +2,8 @@
 //!
 //! libgit2 also opens other formats. Serin's ids have 40 digits, and so do those in stored data.
 
+use std::sync::Once;
+
 use git2::{Error, ObjectFormat, Repository};
 
 /// The beginnings of libgit2's errors for a format that it lacks.
@@ -13,6 +15,7 @@ const UNSUPPORTED_EXTENSION: &str = "unsupported extension";
 /// # Errors
 /// If it has SHA-256 ids or reftables.
 pub(super) fn in_known_format(repository: Repository) -> Result<Repository, Error> {
+    read_trees_like_git();
     if repository.object_format() != ObjectFormat::Sha1 {
         return Err(Error::from_str(&format!("{UNKNOWN_OBJECT_FORMAT} 'sha256'")));
     }
@@ -33,12 +36,13 @@ pub(super) fn has_unknown_format(error: &Error) -> bool {
 /// The same option controls whether libgit2 checks that a new tree, commit or ref points to
 /// existing objects. Code that creates one must therefore read or write those objects first.
 ///
-/// # Safety
-/// No other thread may use libgit2 during the call.
+/// The option applies to the whole process. Call this before you use a repository.
 #[expect(unsafe_code, reason = "libgit2 keeps the option in a global variable")]
-pub unsafe fn read_trees_like_git() {
-    // SAFETY: the caller guarantees it.
-    unsafe { git2::opts::strict_object_creation(false) };
+pub(super) fn read_trees_like_git() {
+    static ONCE: Once = Once::new();
+    // SAFETY: no other thread may use a repository during the call. Serin uses none before this
+    // function has returned. Serin cannot synchronize with a program's own calls to libgit2.
+    ONCE.call_once(|| unsafe { git2::opts::strict_object_creation(false) });
 }
 
 #[cfg(test)]

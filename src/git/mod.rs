@@ -41,8 +41,6 @@ pub use command::NetworkLimits;
 pub(crate) use command::{ChildFailure, run as run_limited};
 pub(crate) use commit::trailer_of;
 pub use error::RepositoryError;
-#[doc(hidden)]
-pub use format::read_trees_like_git;
 pub use ignore_file::IgnoreFiles;
 pub(crate) use merge::merge_file;
 pub use message::CommitMessage;

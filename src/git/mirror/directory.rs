@@ -12,6 +12,7 @@ use git2::{ErrorCode, ObjectFormat, Oid, RefFormat, Repository, RepositoryInitOp
 use crate::git::RepositoryError;
 use crate::git::address::RepoAddress;
 use crate::git::error::{self, GitFailure};
+use crate::git::format::read_trees_like_git;
 use crate::git::objects::{self, is_too_large, read_commit, read_tree};
 use crate::git::remote::delete_unfinished_packs;
 
@@ -43,6 +44,7 @@ impl Drop for MirrorDirectory {
 impl MirrorDirectory {
     /// Locks the file `<path>.lock`. The directory itself may not exist yet.
     pub(super) fn lock(path: &Path, address: &RepoAddress) -> Result<Self, RepositoryError> {
+        read_trees_like_git();
         let failed = |path: &Path, error: &io::Error| at_path(address, path, error);
         let path = std::path::absolute(path).map_err(|error| failed(path, &error))?;
         let mut name = path.file_name().unwrap_or(path.as_os_str()).to_owned();

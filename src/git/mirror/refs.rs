@@ -22,7 +22,7 @@ pub(super) fn set_ref(mirror: &Repository, name: &str, target: Option<Oid>) -> R
 }
 
 /// Points a ref to `target`, and fails if the mirror lacks that object. libgit2 does not check this
-/// after [`read_trees_like_git`](crate::git::read_trees_like_git).
+/// after [`read_trees_like_git`](crate::git::format::read_trees_like_git).
 fn point_at_existing(mirror: &Repository, name: &str, target: Oid) -> Result<(), git2::Error> {
     mirror.odb()?.read_header(target)?;
     mirror.reference(name, target, true, "serin: fetch").map(drop)
@@ -41,4 +41,19 @@ pub(super) fn mirror_ref(branch: &BranchName) -> String {
 /// Escapes the slashes of a ref name.
 pub(super) fn one_component(name: &str) -> String {
     name.replace('%', "%25").replace('/', "%2F")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_ref_cannot_point_to_a_missing_object() {
+        crate::git::format::read_trees_like_git();
+        let directory = tempfile::tempdir().unwrap();
+        let mirror = Repository::init_bare(directory.path()).unwrap();
+        let missing = Oid::from_str(&"1".repeat(40)).unwrap();
+        assert!(set_ref(&mirror, "refs/serin/heads/main", Some(missing)).is_err());
+        assert_eq!(local_tip(&mirror, "refs/serin/heads/main"), None);
+    }
 }

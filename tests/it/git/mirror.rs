@@ -15,7 +15,7 @@ use serin::git::{
 use serin::ids::{BranchName, CommitSha, TreePath};
 
 use crate::support::eventually;
-use crate::support::git_clone::{Clone, hermetic_git};
+use crate::support::git_clone::{Clone, git_with_input, hermetic_git};
 use crate::support::git_remotes::{NAME, Real, Remote as _, Way, noon, settings};
 use crate::support::git_server::Protocol;
 use crate::support::middleman::{Act, Middleman};
@@ -441,6 +441,24 @@ fn a_directory_with_other_files_is_not_changed() {
     let error = Mirror::open(settings).unwrap_err();
     assert!(error.to_string().contains("is not empty and not a mirror"), "{error}");
     assert_eq!(fs::read_to_string(directory.join("thesis.txt")).unwrap(), "ten years of work");
+}
+
+#[tokio::test]
+#[ignore = "needs a git server"]
+async fn a_tree_with_duplicate_entries_is_read_and_can_be_the_base_of_a_commit() {
+    let remote = Real::new(HTTP);
+    remote.commit("main", &[("notes", Some("1"))], "one");
+    let entry = remote.server.git(NAME, &["ls-tree", "main"]);
+    let tree = git_with_input(&remote.server.repository(NAME), &["mktree"], format!("{entry}\n{entry}\n").as_bytes());
+    let commit = remote.server.git(NAME, &["commit-tree", "-p", "main", "-m", "repeat an entry", &tree]);
+    remote.server.git(NAME, &["update-ref", "refs/heads/main", &commit]);
+
+    let view = open(&remote.url(), main());
+    let tip = view.fetch().await.unwrap();
+    let snapshot = view.snapshot(&tip, &TreePath::new("")).await.unwrap();
+    assert_eq!(snapshot.files.keys().map(TreePath::as_str).collect::<Vec<_>>(), ["notes"]);
+    published(view.publish(&publication(&tip, "2")).await);
+    assert_eq!(remote.server.git(NAME, &["ls-tree", "--name-only", "main"]), "a\nnotes");
 }
 
 #[tokio::test]
