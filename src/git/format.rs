@@ -10,7 +10,7 @@ use git2::{Error, ObjectFormat, Repository};
 const UNKNOWN_OBJECT_FORMAT: &str = "unknown object format";
 const UNSUPPORTED_EXTENSION: &str = "unsupported extension";
 
-/// Returns the repository if Serin reads its format.
+/// Returns the repository if Serin reads its format. Also calls [`read_trees_like_git`].
 ///
 /// # Errors
 /// If it has SHA-256 ids or reftables.

@@ -43,6 +43,8 @@ impl Drop for MirrorDirectory {
 
 impl MirrorDirectory {
     /// Locks the file `<path>.lock`. The directory itself may not exist yet.
+    ///
+    /// Every use of a mirror starts here, so this also calls [`read_trees_like_git`].
     pub(super) fn lock(path: &Path, address: &RepoAddress) -> Result<Self, RepositoryError> {
         read_trees_like_git();
         let failed = |path: &Path, error: &io::Error| at_path(address, path, error);
