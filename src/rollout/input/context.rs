@@ -260,7 +260,8 @@ impl<'a> AgentContext<'a> {
         let routed = reaching_users(self.routes, self.is_candidate_hidden).and_then(|it| it.weight);
         let routed = routed.or(rollout.routing.weight_without_routes());
         let (stable, candidate) = (self.stable_deployment.as_ref(), self.candidate_deployment.as_ref());
-        delivered_weight(stable, candidate, &rollout.candidate.digest, routed)
+        let promoted = stable.map_or(0, |stable| stable.available_of(&rollout.candidate.digest));
+        delivered_weight(stable, candidate, promoted, routed)
     }
 
     /// How long the number of available candidate pods may stay too small without growing.

@@ -135,16 +135,15 @@ fn own<'a>(agent: &Object, live: &'a [Arc<Object>], key: &ObjectKey) -> Option<&
     live.iter().find(|object| object.is_named_by(key) && object.is_controlled_by(&uid))
 }
 
-/// The share of traffic that reaches available pods with `version`, the one of the candidate.
-/// During a promotion, pods of `stable` run it too. `routed` is the share that routes give to the
+/// The share of traffic that reaches available pods with the version of the candidate. `promoted`
+/// of the available pods of `stable` run it too. `routed` is the share that routes give to the
 /// candidate. Without routes, all pods get the same share.
 pub(crate) fn delivered_weight(
     stable: Option<&Deployment>,
     candidate: Option<&Deployment>,
-    version: &Digest,
+    promoted: u32,
     routed: Option<Weight>,
 ) -> Weight {
-    let promoted = stable.map_or(0, |stable| stable.available_of(version));
     let on_old_version = stable.map_or(0, |stable| stable.available) - promoted;
     let of_candidate = candidate.map_or(0, |candidate| candidate.available);
     match routed.map(Weight::percent) {

@@ -29,8 +29,8 @@ pub(crate) struct StatusDetails {
     /// What weakens the protection of the agent, or makes the rest of the status imprecise.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) warnings: Vec<String>,
-    /// The pods of stable that a failing update has not replaced. After a revert, they can have the
-    /// reverted version.
+    /// The pods of stable that an update has not replaced, if that update fails or follows a
+    /// reverted promotion. They can have the reverted version.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) old_stable_pods: Option<u32>,
     /// Whether the candidate keeps serving in a rollback, because the pods of stable fail.

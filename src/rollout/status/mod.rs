@@ -28,6 +28,7 @@ use crate::api::FieldError;
 use crate::api::conditions::{ConditionType, Reason};
 use crate::apply::drift::overwritten;
 use crate::apply::{owned_fields, remove_additions};
+use crate::decision::RollbackReason;
 use crate::object::{FieldManager, Object, Part};
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployment::Deployment;
@@ -39,6 +40,7 @@ use crate::rollout::rules::pods::missing;
 use crate::rollout::rules::rollback;
 use crate::rollout::rules::step_selection::skipped_steps;
 use crate::rollout::state::active::{ActiveRollout, Phase, StepProgress};
+use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::status::details::StatusDetails;
 use crate::rollout::status::report::RolloutReport;
 use crate::rollout::status::verdict::released;
@@ -91,7 +93,7 @@ pub(crate) fn render(
         release: released.details,
         revert: report.revert.clone(),
         warnings: Vec::from_iter(next.state.unguarded_warning()),
-        old_stable_pods: old_stable_pods(agent),
+        old_stable_pods: old_stable_pods(agent, &next.state),
         is_rollback_blocked: rollback::is_blocked(agent, &next.state),
         skipped_steps: next.state.active.iter().flat_map(|rollout| skipped_steps(agent, rollout)).collect(),
         ..StatusDetails::default()
@@ -103,10 +105,11 @@ pub(crate) fn render(
 }
 
 /// See [`StatusDetails::old_stable_pods`].
-fn old_stable_pods(agent: &AgentContext<'_>) -> Option<u32> {
+fn old_stable_pods(agent: &AgentContext<'_>, state: &RolloutState) -> Option<u32> {
     let stable = agent.stable_deployment.as_ref().filter(|stable| stable.is_observed && stable.available > 0)?;
+    let is_reverted = state.rollback_reason() == Some(RollbackReason::PromotionReverted);
     let old = stable.old_pods();
-    (old > 0 && missing::of_version(agent, AgentSide::Stable).is_some()).then_some(old)
+    (old > 0 && (is_reverted || missing::of_version(agent, AgentSide::Stable).is_some())).then_some(old)
 }
 
 /// The status of a suspended agent. `afterwards` has the writes that would follow the suspension.

@@ -73,10 +73,13 @@ impl RolloutReport {
                 let all: u32 = deployments.iter().flatten().map(|deployment| deployment.available).sum();
                 (rollout.desired_weight(pods).unwrap_or_default(), Weight::from_pods(own, all - own))
             }
-            (Some(rollout), None) => (
-                rollout.desired_weight(pods).unwrap_or_default(),
-                delivered_weight(stable, candidate, &rollout.candidate.digest, routed),
-            ),
+            (Some(rollout), None) => {
+                let promoted = stable.map_or(0, |stable| promoted_pods(stable, rollout));
+                (
+                    rollout.desired_weight(pods).unwrap_or_default(),
+                    delivered_weight(stable, candidate, promoted, routed),
+                )
+            }
         };
         Self {
             phase: state.phase_name(),
@@ -91,6 +94,17 @@ impl RolloutReport {
             waits_for: active.map(WaitsFor::in_phase),
             state,
         }
+    }
+}
+
+/// How many available pods of `stable` run the version of the candidate.
+fn promoted_pods(stable: &Deployment, rollout: &ActiveRollout) -> u32 {
+    let is_reverted = rollout.phase == Phase::RollingBack { reason: RollbackReason::PromotionReverted };
+    if is_reverted && stable.digest.as_ref() != Some(&rollout.candidate.digest) {
+        // The template is restored, so the pods of the promotion are now the old ones.
+        stable.old_pods().min(stable.available)
+    } else {
+        stable.available_of(&rollout.candidate.digest)
     }
 }
 

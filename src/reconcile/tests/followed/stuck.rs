@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::cli::exit::ExitStatus;
+use crate::ids::Weight;
 use crate::measure::FinishedConversations;
 use crate::measure::MeasurementAccess as _;
 use crate::reconcile::agent::access::AgentAccess;
@@ -313,6 +314,60 @@ fn a_rollback_that_does_not_need_the_failing_stable_pod_is_not_reported_as_block
         }
     });
     assert_eq!(Vec::from_iter(announced), ["the candidate's pods are deleted"]);
+}
+
+/// A promotion is reverted while pods of stable already serve its version.
+fn with_slow_revert() -> (AgentTest, CommitSha) {
+    let mut test = with_deadline(4, STEPS);
+    test.add_pod_fault("bot:2.0.0", json!({"startsIn": 20}));
+    test.release("1.0.0", "2.0.0", 0);
+    test.seconds_until(|test| test.pods_of("agent-stable").contains("2.0.0"));
+    test.run_for(25);
+    test.add_pod_fault("bot:1.0.0", json!({"startsIn": 20}));
+    let revert = test.release("2.0.0", "1.0.0", 10);
+    assert!(test.message().starts_with("rolling back: its promotion was reverted"), "{}", test.message());
+    (test, revert)
+}
+
+/// How many versions the available pods of stable run.
+fn versions_in_stable(test: &AgentTest) -> usize {
+    let pods = test.cluster.pods();
+    let of_stable = pods.iter().filter(|pod| pod.is_available && pod.deployment.name == "agent-stable");
+    of_stable.map(|pod| &pod.version_digest).collect::<BTreeSet<_>>().len()
+}
+
+#[test]
+fn stable_pods_of_a_reverted_promotion_do_not_count_as_the_stable_version() {
+    let status = |test: &AgentTest| {
+        AgentView::of_cluster(&test.live_agent().unwrap(), &test.cluster.all_objects(), test.clock.now()).status
+    };
+    let (mut test, _) = with_slow_revert();
+    let pods = test.cluster.pods();
+    let version = &pods.iter().find(|pod| pod.deployment.name == "agent-canary").unwrap().version_digest;
+    let available = pods.iter().filter(|pod| pod.is_available && pod.deployment.name.starts_with("agent-"));
+    let (reverted, restored): (Vec<_>, Vec<_>) = available.partition(|pod| pod.version_digest == *version);
+    assert!(reverted.iter().any(|pod| pod.deployment.name == "agent-stable"), "{pods:?}");
+    let share = Weight::from_pods(reverted.len().try_into().unwrap(), restored.len().try_into().unwrap());
+    assert_eq!(status(&test).rollout.unwrap().delivered_weight, share, "{pods:?}");
+
+    test.seconds_until(|test| status(test).rollout.is_none());
+    test.run_for(4);
+    assert_eq!(versions_in_stable(&test), 2);
+    assert!(status(&test).details.old_stable_pods.is_some());
+
+    test.run_for(120);
+    assert_eq!(test.versions(), ["4 bot:1.0.0 brief", "none"]);
+    assert_eq!(status(&test).details.old_stable_pods, None);
+}
+
+#[test]
+fn a_revert_whose_pods_start_is_not_replaced_by_the_next_release() {
+    let (mut test, revert) = with_slow_revert();
+    test.seconds_until(|test| !test.message().starts_with("rolling back"));
+    test.run_for(4);
+    assert_eq!(versions_in_stable(&test), 2);
+    test.release("1.0.0", "3.0.0", 900);
+    test.assert_git_wait(&revert, Some(ExitStatus::Ok), "live");
 }
 
 #[test]
