@@ -40,6 +40,7 @@ use crate::policy::{Policies, PolicyFile, check_policies};
 use crate::rollout::input::freeze::{FREEZE_FILE, Freeze, WRONG_FREEZE_FILES};
 use crate::settings::resolve::load;
 use crate::settings::{Environment, GivenSettings, SettingsUse, SourceOptions, setting_flags};
+use crate::setup::values::VALUES_FILE;
 
 pub(crate) use crate::cli::check::before::{behind_note, commit_before};
 
@@ -138,6 +139,7 @@ pub fn run(args: &CheckArgs, given: GivenSettings, environment: &Environment) ->
     // The settings require a repository. It is not used.
     let given = if config.is_none() { given.with("sources[].repo", ".") } else { given };
     let has_directory = config.is_some() || given.text(PATH).is_some();
+    let has_unread_settings = !has_directory && paths.is_empty() && here.join(VALUES_FILE).is_file();
     let loaded = load(config, given, environment, SettingsUse::Files).map_err(Failure::usage)?;
     let source = find_source(&loaded.settings.sources, source.as_deref())?;
     let paths = match &paths[..] {
@@ -155,6 +157,9 @@ pub fn run(args: &CheckArgs, given: GivenSettings, environment: &Environment) ->
     report.notes.iter().for_each(|note| print_note(&format!("note: {note}")));
     if *output == CheckFormat::Sarif && report.findings.len() > sarif::MAX_RESULTS {
         print_note(&format!("warning: the output has only the first {} findings", sarif::MAX_RESULTS));
+    }
+    if has_unread_settings && !report.findings.is_empty() {
+        print_note(&format!("note: to check with the settings that serin init wrote, pass --config {VALUES_FILE}"));
     }
     let fails = |finding: &Diagnostic| finding.is_error() || *fail_on == FailOn::Warning;
     Ok(if report.findings.iter().any(fails) { ExitStatus::Findings } else { ExitStatus::Ok })

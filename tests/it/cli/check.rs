@@ -197,6 +197,18 @@ fn kinds_and_namespaces_come_from_flags_or_from_the_source() {
 }
 
 #[test]
+fn findings_without_settings_point_to_the_file_of_serin_init() {
+    let values = "settings:\n  sources:\n  - {name: prod, repo: 'https://h/a.git', path: prod}\n";
+    let tree = tree(&[("prod/a.yaml", GOOD), ("other/agent.yaml", BAD), (".serin-values.yaml", values)]);
+    let bare = check(tree.path(), &[]);
+    assert!(bare.code == 1 && bare.stderr.ends_with("pass --config .serin-values.yaml\n"), "{}", bare.stderr);
+    for (args, code) in [(&["--config", ".serin-values.yaml"][..], 0), (&["other"], 1)] {
+        let output = check(tree.path(), args);
+        assert_eq!((output.code, output.stderr.as_str()), (code, ""), "{args:?}");
+    }
+}
+
+#[test]
 fn a_check_does_not_need_the_credentials_of_the_daemon() {
     let tree = tree(&[
         ("prod/a.yaml", GOOD),
