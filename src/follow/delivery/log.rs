@@ -1,7 +1,5 @@
 //! What has become of each recent commit to `revertPaths`.
 
-use crate::api::conditions::ConditionType;
-use crate::decision::RollbackReason;
 use crate::follow::assess::FollowInput;
 use crate::ids::CommitSha;
 use crate::rollout::state::active::Phase;
@@ -116,16 +114,10 @@ fn is_promotion_reverted(seen: &FollowInput<'_>, record: &DeployRecord) -> bool 
     rollout.phase == Phase::Promoting && record.digest() == Some(&rollout.stable)
 }
 
-/// Whether the pods of a revert fail, so that the rolled-back version still serves.
+/// Whether the rolled-back version still serves, so that its revert has not been live.
 fn is_rollback_incomplete(seen: &FollowInput<'_>) -> bool {
-    let details = seen.live.map(StatusDetails::read).unwrap_or_default();
-    if seen.state.active.is_some() {
-        return details.is_rollback_blocked;
-    }
-    // After a reverted promotion, the rollback can end while stable has pods of that version.
-    let is_reverted = seen.state.rollback_reason() == Some(RollbackReason::PromotionReverted);
-    let lacks_pods = seen.live.is_some_and(|live| live.condition(&ConditionType::PodsReady.to_string()).is_some());
-    is_reverted && lacks_pods && details.old_stable_pods.is_some()
+    seen.state.pods.running.has_reverted_pods
+        || seen.live.is_some_and(|live| StatusDetails::read(live).is_rollback_blocked)
 }
 
 /// If the tool deploys a version again, its commits get the verdict of that release.

@@ -89,6 +89,9 @@ pub(crate) fn roll_back(
             removed_by: None,
         });
     }
+    if reason == RollbackReason::PromotionReverted {
+        next.state.pods.running.has_reverted_pods = agent.has_old_stable_pods();
+    }
     if rollout.phase == Phase::Promoting && reason == RollbackReason::Superseded {
         // The promotion is in git, so a person can still revert it.
         let (from, candidate) = (rollout.stable.clone(), rollout.candidate.clone());
@@ -258,6 +261,7 @@ fn record_revert(agent: &AgentContext<'_>, next: &mut Transition, promotion: Pro
             removed_by: None,
         });
     }
+    next.state.pods.running.has_reverted_pods = agent.has_old_stable_pods();
     let (rolled_back, at) = (Some(reason), agent.now);
     next.state.last_result = Some(RolloutResult {
         rollout: rollout.clone(),

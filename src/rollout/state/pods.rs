@@ -121,7 +121,7 @@ pub(crate) struct PodPlacement {
     pub(crate) cannot_surge: bool,
 }
 
-/// What Serin knows about the pods that it runs for another tool. It outlasts rollouts.
+/// What Serin knows about the running version. It outlasts rollouts.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct RunningVersion {
@@ -148,6 +148,9 @@ pub(crate) struct RunningVersion {
     /// It is only shown, and no decision reads it.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) unguarded: Option<UnguardedCases>,
+    /// Whether stable may still have pods of a promotion that was reverted.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) has_reverted_pods: bool,
 }
 
 impl RunningVersion {

@@ -104,15 +104,6 @@ impl RolloutState {
         }
     }
 
-    /// Why the rollout in progress is rolling back, or else why the last one was rolled back.
-    pub(crate) fn rollback_reason(&self) -> Option<RollbackReason> {
-        match self.active.as_ref().map(|rollout| &rollout.phase) {
-            Some(Phase::RollingBack { reason }) => Some(*reason),
-            Some(_) => None,
-            None => self.last_result.as_ref()?.rolled_back,
-        }
-    }
-
     /// The id of the rollout in progress.
     pub(crate) fn rollout(&self) -> Option<&RolloutId> {
         self.active.as_ref().map(|rollout| &rollout.id)

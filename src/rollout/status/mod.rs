@@ -28,7 +28,6 @@ use crate::api::FieldError;
 use crate::api::conditions::{ConditionType, Reason};
 use crate::apply::drift::overwritten;
 use crate::apply::{owned_fields, remove_additions};
-use crate::decision::RollbackReason;
 use crate::object::{FieldManager, Object, Part};
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployment::Deployment;
@@ -107,7 +106,7 @@ pub(crate) fn render(
 /// See [`StatusDetails::old_stable_pods`].
 fn old_stable_pods(agent: &AgentContext<'_>, state: &RolloutState) -> Option<u32> {
     let stable = agent.stable_deployment.as_ref().filter(|stable| stable.is_observed && stable.available > 0)?;
-    let is_reverted = state.rollback_reason() == Some(RollbackReason::PromotionReverted);
+    let is_reverted = state.pods.running.has_reverted_pods;
     let old = stable.old_pods();
     (old > 0 && (is_reverted || missing::of_version(agent, AgentSide::Stable).is_some())).then_some(old)
 }

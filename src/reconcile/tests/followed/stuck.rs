@@ -7,6 +7,7 @@ use crate::measure::FinishedConversations;
 use crate::measure::MeasurementAccess as _;
 use crate::reconcile::agent::access::AgentAccess;
 use crate::report::view::AgentView;
+use crate::rollout::status::details::StatusDetails;
 
 fn with_deadline(replicas: u32, steps: &str) -> AgentTest {
     let mut test = installed();
@@ -28,9 +29,9 @@ fn without_stable_pods(steps: &str) -> AgentTest {
     test
 }
 
-/// A promotion that stands still with pods in both Deployments, a fix that has made room, and one
-/// that has inherited the pods of an aborted version.
-pub(super) fn with_each_record() -> [AgentTest; 3] {
+/// A promotion that stands still with pods in both Deployments, a fix that has made room, one that
+/// has inherited the pods of an aborted version, and a promotion that is reverted.
+pub(super) fn with_each_record() -> [AgentTest; 4] {
     let has = |test: &AgentTest, field: &str| {
         test.live(Kind::AGENT_ROLLOUT, "agent").unwrap().at(&format!("/status/pods/{field}")).is_some()
     };
@@ -55,7 +56,7 @@ pub(super) fn with_each_record() -> [AgentTest; 3] {
     aborted.fetch();
     aborted.deploy();
     aborted.seconds_until(|test| has(test, "inherited/isRejected"));
-    [promoting, in_quota, aborted]
+    [promoting, in_quota, aborted, with_slow_revert().0]
 }
 
 fn ready(test: &AgentTest) -> i64 {
@@ -361,13 +362,44 @@ fn stable_pods_of_a_reverted_promotion_do_not_count_as_the_stable_version() {
 }
 
 #[test]
-fn a_revert_whose_pods_start_is_not_replaced_by_the_next_release() {
+fn the_warning_of_reverted_pods_lasts_into_the_next_rollout_and_does_not_return_with_a_restart() {
+    let old_pods = |test: &AgentTest| StatusDetails::read(&test.live_agent().unwrap()).old_stable_pods;
+    let with_revert = || {
+        let mut test = with_deadline(4, STEPS);
+        test.release("1.0.0", "2.0.0", 900);
+        test.add_pod_fault("bot:1.0.0", json!({"startsIn": 40}));
+        let revert = test.release("2.0.0", "1.0.0", 10);
+        assert!(old_pods(&test).is_some(), "{}", test.message());
+        (test, revert)
+    };
+    let (mut test, revert) = with_revert();
+    test.release("1.0.0", "3.0.0", 15);
+    assert!(test.message().starts_with("step") && old_pods(&test).is_some(), "{}", test.message());
+    test.run_for(900);
+    test.assert_git_wait(&revert, Some(ExitStatus::Replaced), "replaced");
+
+    let (mut test, revert) = with_revert();
+    test.run_for(300);
+    test.restart_app();
+    let mut has_restarted = false;
+    test.run_looking(30, |test| {
+        let stable = test.live(Kind::DEPLOYMENT, "agent-stable").unwrap();
+        has_restarted |= stable.integer("/status/replicas") > stable.integer("/status/updatedReplicas");
+        assert_eq!(old_pods(test), None);
+    });
+    assert!(has_restarted);
+    test.release("1.0.0", "3.0.0", 900);
+    test.assert_git_wait(&revert, Some(ExitStatus::Ok), "live");
+}
+
+#[test]
+fn a_revert_whose_pods_are_still_starting_is_not_reported_as_live() {
     let (mut test, revert) = with_slow_revert();
     test.seconds_until(|test| !test.message().starts_with("rolling back"));
     test.run_for(4);
     assert_eq!(versions_in_stable(&test), 2);
     test.release("1.0.0", "3.0.0", 900);
-    test.assert_git_wait(&revert, Some(ExitStatus::Ok), "live");
+    test.assert_git_wait(&revert, Some(ExitStatus::Replaced), "replaced");
 }
 
 #[test]
