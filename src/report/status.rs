@@ -20,7 +20,6 @@ use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::status::details::StatusDetails;
 use crate::rollout::status::report::RolloutReport;
 use crate::rollout::status::waits_for::WaitsFor;
-use crate::text::counted;
 
 /// The status of an agent: `<namespace>/<agent>/status.yaml` on the status branch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -255,11 +254,7 @@ impl AgentStatus {
         let mut details = Box::new(StatusDetails::read(live));
         // The message comes from the report, which can be newer than the live status.
         details.revert = report.revert.clone().or(details.revert);
-        details.warnings = Vec::from_iter(state.unguarded_warning());
-        if let Some(pods) = details.old_stable_pods.map(|pods| counted(pods, "pod")) {
-            let warning = format!("stable still has {pods} from before its last update, which may run another version");
-            details.warnings.push(warning);
-        }
+        details.warnings = state.unguarded_warning().into_iter().chain(details.old_pods_warning()).collect();
         details.has_inherited_pods = state.pods.inherited.is_some();
         details.candidate_name = state
             .active

@@ -35,7 +35,7 @@ fn cells(view: &AgentView, now: Timestamp) -> [String; 10] {
         or_dash(status.stable_version.clone()),
         or_dash(view.candidate_label()),
         or_dash(age),
-        message(status),
+        with_old_pods_warning(status, message(status)),
     ]
 }
 
@@ -46,5 +46,14 @@ fn message(status: &AgentStatus) -> String {
         Some(rejected) if rest.is_empty() => rejected.summary(),
         Some(rejected) => format!("{rest}; {}", rejected.summary()),
         None => rest,
+    }
+}
+
+/// Adds the warning to the `message` of a line that names only one version for stable.
+pub(super) fn with_old_pods_warning(status: &AgentStatus, message: String) -> String {
+    match status.details.old_pods_warning() {
+        Some(warning) if message.is_empty() => warning,
+        Some(warning) => format!("{message}; {warning}"),
+        None => message,
     }
 }

@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 use jiff::Timestamp;
 
 use super::lead::lead;
+use super::list::with_old_pods_warning;
 use crate::report::history::MetricHistory;
 use crate::report::statements::statement_lines;
 use crate::report::times::{absolute, moment, span};
@@ -122,7 +123,7 @@ pub(super) fn render_line(view: &AgentView) -> String {
     if let Some(weight) = weight(view) {
         let _ = write!(line, "  weight {weight}");
     }
-    let _ = write!(line, "  {}", one_line(&view.status.message));
+    let _ = write!(line, "  {}", with_old_pods_warning(&view.status, one_line(&view.status.message)));
     without_controls(line.trim_end())
 }
 

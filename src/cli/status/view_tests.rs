@@ -139,6 +139,9 @@ fn old_pods_of_stable_do_not_count_as_its_version() {
     {
         assert!(page.contains(words), "{words}: {page}");
     }
+    for summary in [render_list(std::slice::from_ref(&view), true, now()), render_line(&view)] {
+        assert!(summary.contains(warning), "{summary}");
+    }
 
     view.status.rollout.as_mut().unwrap().delivered_weight = crate::ids::Weight::FULL;
     assert!(render_page(&view, now()).contains("100% candidate"));

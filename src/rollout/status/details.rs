@@ -12,6 +12,7 @@ use super::verdict::ReleaseVerdict;
 use crate::ids::CommitSha;
 use crate::object::{Object, short_hash};
 use crate::rollout::state::format::or_default;
+use crate::text::counted;
 
 /// How long the status can lack a change that [`ReleaseDetails::id`] does not show, such as a new
 /// sibling. A change settles for 3 seconds, and the write of the status can wait for 3 more.
@@ -125,6 +126,12 @@ pub(crate) enum RevertState {
 }
 
 impl StatusDetails {
+    /// The warning about [`Self::old_stable_pods`].
+    pub(crate) fn old_pods_warning(&self) -> Option<String> {
+        let pods = counted(self.old_stable_pods?, "pod");
+        Some(format!("stable still has {pods} from before its last update, which may run another version"))
+    }
+
     pub(crate) fn read(agent: &Object) -> Self {
         agent.at("/status/details").and_then(|details| Self::deserialize(details).ok()).unwrap_or_default()
     }

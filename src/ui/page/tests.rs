@@ -152,3 +152,17 @@ fn an_agent_without_a_prompt_pack_is_not_told_to_publish_one() {
     let page = AgentPage::new(&frame, &agent, None, &AgentDetails { view, ..Default::default() }).render().unwrap();
     assert!(!page.contains("pack publish"), "{page}");
 }
+
+#[test]
+fn the_list_warns_of_stable_pods_that_may_run_another_version() {
+    let agent = AgentKey::new("shop", "bot");
+    let status = json!({"version": 1, "agent": agent, "phase": "idle", "details": {"oldStablePods": 2}});
+    let view = AgentView::of_branch(&serde_json::from_value(status).unwrap());
+    let overview = AgentOverview::default().with_agents([(agent, Arc::new(ListedAgent::new(view, None)))].into());
+    let now = Timestamp::UNIX_EPOCH;
+    let frame = PageFrame { root: String::new(), place: String::new(), now, overview: None, outdated: None };
+    let query = ListQuery::default();
+    let (agents, paging) = query.select(&overview);
+    let page = ListPage::new(&frame, &overview, &query, &agents, paging).render().unwrap();
+    assert!(page.contains("stable still has 2 pods from before its last update"), "{page}");
+}
