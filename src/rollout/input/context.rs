@@ -256,6 +256,9 @@ impl<'a> AgentContext<'a> {
 
     /// The share of traffic that may reach available pods with the version of `rollout`. Proxies
     /// can follow routes before they say so.
+    ///
+    /// Unlike the status, this omits the stable pods of an undone promotion. Decisions ask whether
+    /// the canary Deployment gets traffic, and those pods do not belong to it.
     pub(crate) fn delivered_weight(&self, rollout: &ActiveRollout) -> Weight {
         let routed = reaching_users(self.routes, self.is_candidate_hidden).and_then(|it| it.weight);
         let routed = routed.or(rollout.routing.weight_without_routes());

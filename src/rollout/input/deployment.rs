@@ -135,9 +135,10 @@ fn own<'a>(agent: &Object, live: &'a [Arc<Object>], key: &ObjectKey) -> Option<&
     live.iter().find(|object| object.is_named_by(key) && object.is_controlled_by(&uid))
 }
 
-/// The share of traffic that reaches available pods with the version of the candidate. `promoted`
-/// of the available pods of `stable` run it too. `routed` is the share that routes give to the
-/// candidate. Without routes, all pods get the same share.
+/// The share of traffic that reaches available pods with the version of the candidate.
+///
+/// `promoted` is the number of available stable pods that run this version. `routed` is the share
+/// that routes give to the candidate. Without routes, all pods get the same share.
 pub(crate) fn delivered_weight(
     stable: Option<&Deployment>,
     candidate: Option<&Deployment>,

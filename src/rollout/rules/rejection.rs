@@ -89,8 +89,9 @@ pub(crate) fn roll_back(
             removed_by: None,
         });
     }
-    if reason == RollbackReason::PromotionReverted {
-        next.state.pods.running.has_reverted_pods = agent.has_old_stable_pods();
+    // A revert and a newer release can both take the promoted version out of the spec again.
+    if rollout.phase == Phase::Promoting && agent.stable.digest != rollout.candidate.digest {
+        note_reverted_pods(agent, &mut next.state);
     }
     if rollout.phase == Phase::Promoting && reason == RollbackReason::Superseded {
         // The promotion is in git, so a person can still revert it.
@@ -101,6 +102,18 @@ pub(crate) fn roll_back(
     next.facts.push(Fact::RolledBack { rollout: rollout.id.clone(), title, reason });
     rollout.phase = Phase::RollingBack { reason };
     next.state.active = Some(rollout);
+}
+
+/// Records whether stable has pods of the promotion that is being undone.
+fn note_reverted_pods(agent: &AgentContext<'_>, state: &mut RolloutState) {
+    state.pods.running.has_reverted_pods = agent.has_old_stable_pods();
+}
+
+/// Forgets the pods of an undone promotion once stable has replaced all its old pods.
+pub(super) fn forget_reverted_pods(agent: &AgentContext<'_>, state: &mut RolloutState) {
+    if !agent.has_old_stable_pods() {
+        state.pods.running.has_reverted_pods = false;
+    }
 }
 
 /// Lets a candidate start that has failed only in the other mode. In place, no second version has
@@ -261,7 +274,7 @@ fn record_revert(agent: &AgentContext<'_>, next: &mut Transition, promotion: Pro
             removed_by: None,
         });
     }
-    next.state.pods.running.has_reverted_pods = agent.has_old_stable_pods();
+    note_reverted_pods(agent, &mut next.state);
     let (rolled_back, at) = (Some(reason), agent.now);
     next.state.last_result = Some(RolloutResult {
         rollout: rollout.clone(),

@@ -148,7 +148,7 @@ pub(crate) struct RunningVersion {
     /// It is only shown, and no decision reads it.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) unguarded: Option<UnguardedCases>,
-    /// Whether stable may still have pods of a promotion that was reverted.
+    /// Whether stable may still have pods of a promotion that was reverted or replaced.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) has_reverted_pods: bool,
 }

@@ -30,8 +30,8 @@ pub(crate) struct StatusDetails {
     /// What weakens the protection of the agent, or makes the rest of the status imprecise.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) warnings: Vec<String>,
-    /// The pods of stable that an update has not replaced, if that update fails or follows a
-    /// reverted promotion. They can have the reverted version.
+    /// The number of stable pods that may run another version than stable. It is set while an
+    /// update of stable fails, and while pods of a reverted or replaced promotion remain.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) old_stable_pods: Option<u32>,
     /// Whether the candidate keeps serving in a rollback, because the pods of stable fail.

@@ -74,7 +74,7 @@ impl RolloutReport {
                 (rollout.desired_weight(pods).unwrap_or_default(), Weight::from_pods(own, all - own))
             }
             (Some(rollout), None) => {
-                let promoted = stable.map_or(0, |stable| promoted_pods(stable, rollout));
+                let promoted = stable.map_or(0, |stable| promoted_pods(stable, &state, rollout));
                 (
                     rollout.desired_weight(pods).unwrap_or_default(),
                     delivered_weight(stable, candidate, promoted, routed),
@@ -98,9 +98,11 @@ impl RolloutReport {
 }
 
 /// How many available pods of `stable` run the version of the candidate.
-fn promoted_pods(stable: &Deployment, rollout: &ActiveRollout) -> u32 {
+fn promoted_pods(stable: &Deployment, state: &RolloutState, rollout: &ActiveRollout) -> u32 {
     let is_reverted = rollout.phase == Phase::RollingBack { reason: RollbackReason::PromotionReverted };
-    if is_reverted && stable.digest.as_ref() != Some(&rollout.candidate.digest) {
+    // A promotion that is replaced is recorded before its rollout ends.
+    let is_replaced = state.promotions.iter().any(|promotion| promotion.rollout == rollout.id);
+    if (is_reverted || is_replaced) && stable.digest.as_ref() == Some(&rollout.stable) {
         // The template is restored, so the pods of the promotion are now the old ones.
         stable.old_pods().min(stable.available)
     } else {

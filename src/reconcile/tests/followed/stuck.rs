@@ -1,12 +1,12 @@
 //! A promotion or a rollback that does not get its pods, and other waits that do not end.
 
+use super::wording::view;
 use super::*;
 use crate::cli::exit::ExitStatus;
 use crate::ids::Weight;
 use crate::measure::FinishedConversations;
 use crate::measure::MeasurementAccess as _;
 use crate::reconcile::agent::access::AgentAccess;
-use crate::report::view::AgentView;
 use crate::rollout::status::details::StatusDetails;
 
 fn with_deadline(replicas: u32, steps: &str) -> AgentTest {
@@ -276,7 +276,7 @@ fn the_status_says_that_stable_still_has_a_pod_of_the_reverted_version() {
     let left = pods.iter().filter(|pod| pod.deployment.name == "agent-stable" && pod.version_digest == *reverted);
     assert_eq!(left.count(), 1, "{pods:?}");
     let warning = "stable still has 1 pod from before its last update, which may run another version";
-    let view = AgentView::of_cluster(&test.live_agent().unwrap(), &test.cluster.all_objects(), test.clock.now());
+    let view = view(&test);
     assert_eq!(view.status.details.warnings, [warning]);
     assert!(view.next.unwrap().what.starts_with("the rollback ends when stable gets its pods"));
     test.run_for(70);
@@ -309,9 +309,8 @@ fn a_rollback_that_does_not_need_the_failing_stable_pod_is_not_reported_as_block
     test.release("2.0.0", "1.0.0", 0);
     let mut announced = BTreeSet::new();
     test.run_looking(60, |test| {
-        let view = AgentView::of_cluster(&test.live_agent().unwrap(), &test.cluster.all_objects(), test.clock.now());
         if test.message().starts_with("rolling back") {
-            announced.extend(view.next.map(|next| next.what));
+            announced.extend(view(test).next.map(|next| next.what));
         }
     });
     assert_eq!(Vec::from_iter(announced), ["the candidate's pods are deleted"]);
@@ -330,6 +329,17 @@ fn with_slow_revert() -> (AgentTest, CommitSha) {
     (test, revert)
 }
 
+/// Stable has pods with the version of the candidate, and the delivered weight includes them.
+fn assert_weight_counts_stable_pods(test: &AgentTest) {
+    let pods = test.cluster.pods();
+    let version = &pods.iter().find(|pod| pod.deployment.name == "agent-canary").unwrap().version_digest;
+    let available = pods.iter().filter(|pod| pod.is_available && pod.deployment.name.starts_with("agent-"));
+    let (reverted, restored): (Vec<_>, Vec<_>) = available.partition(|pod| pod.version_digest == *version);
+    assert!(reverted.iter().any(|pod| pod.deployment.name == "agent-stable"), "{pods:?}");
+    let share = Weight::from_pods(reverted.len().try_into().unwrap(), restored.len().try_into().unwrap());
+    assert_eq!(view(test).status.rollout.unwrap().delivered_weight, share, "{pods:?}");
+}
+
 /// How many versions the available pods of stable run.
 fn versions_in_stable(test: &AgentTest) -> usize {
     let pods = test.cluster.pods();
@@ -339,17 +349,9 @@ fn versions_in_stable(test: &AgentTest) -> usize {
 
 #[test]
 fn stable_pods_of_a_reverted_promotion_do_not_count_as_the_stable_version() {
-    let status = |test: &AgentTest| {
-        AgentView::of_cluster(&test.live_agent().unwrap(), &test.cluster.all_objects(), test.clock.now()).status
-    };
+    let status = |test: &AgentTest| view(test).status;
     let (mut test, _) = with_slow_revert();
-    let pods = test.cluster.pods();
-    let version = &pods.iter().find(|pod| pod.deployment.name == "agent-canary").unwrap().version_digest;
-    let available = pods.iter().filter(|pod| pod.is_available && pod.deployment.name.starts_with("agent-"));
-    let (reverted, restored): (Vec<_>, Vec<_>) = available.partition(|pod| pod.version_digest == *version);
-    assert!(reverted.iter().any(|pod| pod.deployment.name == "agent-stable"), "{pods:?}");
-    let share = Weight::from_pods(reverted.len().try_into().unwrap(), restored.len().try_into().unwrap());
-    assert_eq!(status(&test).rollout.unwrap().delivered_weight, share, "{pods:?}");
+    assert_weight_counts_stable_pods(&test);
 
     test.seconds_until(|test| status(test).rollout.is_none());
     test.run_for(4);
@@ -359,6 +361,30 @@ fn stable_pods_of_a_reverted_promotion_do_not_count_as_the_stable_version() {
     test.run_for(120);
     assert_eq!(test.versions(), ["4 bot:1.0.0 brief", "none"]);
     assert_eq!(status(&test).details.old_stable_pods, None);
+}
+
+#[test]
+fn stable_pods_of_a_replaced_promotion_do_not_count_as_the_stable_version() {
+    let mut test = with_deadline(4, STEPS);
+    test.add_pod_fault("bot:2.0.0", json!({"startsIn": 20}));
+    test.release("1.0.0", "2.0.0", 30);
+    test.steer("promote", "/status/active/id");
+    test.seconds_until(|test| test.pods_of("agent-stable").contains("2.0.0"));
+    test.run_for(25);
+    test.add_pod_fault("bot:1.0.0", json!({"startsIn": 40}));
+    let release = test.release("2.0.0", "3.0.0", 10);
+    assert!(test.message().starts_with("replaced by a newer release"), "{}", test.message());
+    assert_weight_counts_stable_pods(&test);
+    assert!(view(&test).status.details.old_stable_pods.is_some());
+
+    test.seconds_until(|test| test.message().starts_with("step"));
+    let status = view(&test).status;
+    assert!(status.details.old_stable_pods.is_some());
+    assert_eq!(status.rollout.unwrap().delivered_weight, Weight::ZERO);
+
+    test.run_for(900);
+    assert_eq!(view(&test).status.details.old_stable_pods, None);
+    test.assert_git_wait(&release, Some(ExitStatus::Ok), "live");
 }
 
 #[test]
@@ -423,8 +449,7 @@ fn the_status_says_while_the_candidate_has_inherited_pods() {
     let mut test = without_stable_pods(STEPS);
     test.release("2.0.0", "3.0.0", 0);
     test.seconds_until(|test| test.message().contains("pods of an earlier candidate serve"));
-    let view = AgentView::of_cluster(&test.live_agent().unwrap(), &test.cluster.all_objects(), test.clock.now());
-    assert!(view.status.details.has_inherited_pods);
+    assert!(view(&test).status.details.has_inherited_pods);
     test.run_for(900);
     assert!(!test.published("prod/agent/status.yaml").contains("hasInheritedPods"));
 }
@@ -432,10 +457,7 @@ fn the_status_says_while_the_candidate_has_inherited_pods() {
 #[test]
 fn a_step_that_will_be_skipped_is_not_announced() {
     let mut test = with_deadline(4, STEPS);
-    let next = |test: &AgentTest| {
-        let view = AgentView::of_cluster(&test.live_agent().unwrap(), &test.cluster.all_objects(), test.clock.now());
-        view.next.unwrap().what
-    };
+    let next = |test: &AgentTest| view(test).next.unwrap().what;
     test.release("1.0.0", "2.0.0", 0);
     test.seconds_until(|test| test.message().starts_with("step 2"));
     assert_eq!(next(&test), "step 3: setWeight 50");
