@@ -7,6 +7,7 @@ use super::tools::{RELEASE, applied_by};
 use super::wording::view;
 use super::*;
 use crate::api::workload::followed_deployment;
+use crate::cli::exit::ExitStatus;
 use crate::ui::page::ListedAgent;
 
 #[test]
@@ -261,6 +262,21 @@ fn an_app_moves_to_canaries_and_back_and_always_has_a_pod() {
     app.test.run_for(30);
     app.assert(Healthy, "True", "");
     assert_eq!(app.test.versions(), ["none", "none"]);
+}
+
+#[test]
+fn a_revert_during_the_switch_from_canaries_does_not_affect_later_releases() {
+    let mut app = AppTest::followed();
+    app.release("1.0", "2.0", 400);
+    app.test.add_pod_fault("bot:2.0", json!({"startsIn": 200}));
+    app.release("replicas: 0", "replicas: 1", 5);
+    app.test.push_files(&[(AGENT, in_place("Deployment", CHECK))]);
+    assert_eq!(app.test.pods_of("agent-stable"), "1 bot:2.0 brief");
+    app.test.add_pod_fault("bot:1.0", json!({"startsIn": 20}));
+    app.release("2.0", "1.0", 120);
+    let good = app.release("1.0", "3.0", 120);
+    app.release("3.0", "4.0", 120);
+    app.test.assert_git_wait(&good, Some(ExitStatus::Ok), "was live");
 }
 
 #[test]
