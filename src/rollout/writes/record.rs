@@ -98,14 +98,23 @@ pub(crate) fn plan_status(world: &World, mut status: Object, plan: &mut Plan) {
     if world.server.refused_applies.get(&agent.key()).is_some_and(|refused| !refused.is_due) {
         return;
     }
-    if owned_fields(agent, FieldManager::Rollout, Part::Status) != status {
+    let written = owned_fields(agent, FieldManager::Rollout, Part::Status);
+    if written != status {
         // A person looks at the status after a change of the spec, and around a suspension.
         let observed = agent.integer("/status/observedGeneration");
         let can_wait = observed.is_none_or(|observed| observed == agent.generation())
             && !is_suspended(agent)
-            && agent.condition(&ConditionType::Suspended.to_string()).is_none();
+            && agent.condition(&ConditionType::Suspended.to_string()).is_none()
+            && without_old_pods(written) != without_old_pods(status.clone());
         plan.push(PlannedWrite { stage: Stage::Status, write: apply(status, Some(agent), Part::Status), can_wait });
     }
+}
+
+/// A change of only this count is written at once. If it started the delay, the next message would
+/// appear at another second than in the timelines of 0.6.0, which lacks the count.
+fn without_old_pods(mut status: Object) -> Object {
+    status.set(&["status", "details", "oldStablePods"], Value::Null);
+    status
 }
 
 /// Returns a decision about an agent in git, for the caller to commit. For any other agent, adds a
