@@ -139,6 +139,7 @@ fn old_pods_of_stable_do_not_count_as_its_version() {
     {
         assert!(page.contains(words), "{words}: {page}");
     }
+    assert!(page.contains("at least 33% delivered"), "{page}");
     for summary in [render_list(std::slice::from_ref(&view), true, now()), render_line(&view)] {
         assert!(summary.contains(warning), "{summary}");
     }
