@@ -78,6 +78,8 @@ pub(super) fn plan_after_tests(agent: &AgentInGit) -> Result<PlannedCommit, Fail
 fn promotable_candidate(agent: &AgentInGit) -> Result<String, Failure> {
     let candidate = agent.candidate()?;
     if agent.status.as_ref().is_ok_and(|status| status.phase == PhaseName::RollingBack) {
+        // The rollback can be that of an earlier version, which this candidate replaces.
+        agent.check_rollout_of(&candidate)?;
         return Err(nothing_to_do(&format!("{candidate} is being rolled back")).hint("run serin retry afterwards"));
     }
     if agent.has_invalid_candidate {
@@ -207,6 +209,8 @@ mod tests {
         let mut newer = agent_at(1);
         newer.manifest.set(&["spec", "rollout", "candidate", "promptPackRef", "version"], "1.2.0");
         let why = "the rollout of 1.1.0 is still in progress, and that of support-pack 1.2.0 has not started";
+        assert!(effect(plan(&newer)).starts_with(why), "{}", effect(plan(&newer)));
+        newer.status.as_mut().unwrap().phase = PhaseName::RollingBack;
         assert!(effect(plan(&newer)).starts_with(why), "{}", effect(plan(&newer)));
     }
 
