@@ -167,6 +167,19 @@ pub(crate) fn prove_promoted(agent: &AgentContext<'_>, state: &mut RolloutState,
     }
 }
 
+/// Records that a version that a person has promoted is proven, if it has a pod when the other tool
+/// deploys the next one. It is often a fix, and stable would otherwise return to the version before.
+pub(crate) fn prove_before_next_release(agent: &AgentContext<'_>, state: &mut RolloutState, rollout: &ActiveRollout) {
+    let is_promoted = rollout.phase == Phase::Promoting
+        && rollout.candidate.digest == agent.stable.digest
+        && has_promotion(agent.edited_object(), rollout);
+    let mut deployments = agent.stable_deployment.iter().chain(&agent.candidate_deployment);
+    let has_pod = deployments.any(|deployment| deployment.available_of(&rollout.candidate.digest) > 0);
+    if is_promoted && has_pod && agent.is_settling() {
+        prove_spec(agent, state);
+    }
+}
+
 /// Records that the version of a complete promotion is proven. If the manifest in git cannot be
 /// applied, takes the version from the live spec.
 pub(crate) fn prove_complete(agent: &AgentContext<'_>, state: &mut RolloutState) {

@@ -153,6 +153,7 @@ fn decide(agent: &AgentContext<'_>) -> Transition {
         next.state.pods.failures.candidate.update(agent, AgentSide::Candidate, rollout.started_at);
         next.state.pods.failures.stable.update(agent, AgentSide::Stable, rollout.started_at);
     }
+    on_edit::prove_before_next_release(agent, &mut next.state, &rollout);
     next.state.pods.placement.cannot_surge = surge::is_impossible(agent, &rollout, &next.state.pods);
     next.state.pods.placement.exposure = registration::exposure(agent, &rollout);
     let outcome = match (rollout.phase.clone(), agent.held_failure(&rollout)) {
@@ -382,7 +383,7 @@ fn awaiting_promotion(
 /// The spec has the candidate's version, and stable rolls to it.
 fn promoting(agent: &AgentContext<'_>, rollout: &ActiveRollout, state: &RolloutState) -> PhaseOutcome {
     if agent.stable.digest != rollout.candidate.digest {
-        // After `serin promote`, the other tool's next release also restores the old spec.
+        // The tool's next release also restores the old spec, if the promoted version is not proven.
         let is_released = agent.world.other_tool.is_some()
             && agent.candidate.as_ref().is_some_and(|newer| newer.digest != rollout.candidate.digest);
         let is_revert = agent.stable.digest == rollout.stable && !is_released;
