@@ -248,6 +248,13 @@ impl AgentStatus {
         }
     }
 
+    /// Whether users may reach stable pods of another version, so that the delivered weight is an
+    /// estimate. A full weight is certain, except in a rollback, where it includes those pods.
+    pub(crate) fn has_unknown_split(&self) -> bool {
+        let is_full = self.rollout.as_ref().is_some_and(|rollout| rollout.delivered_weight == Weight::FULL);
+        self.details.old_stable_pods.is_some() && (!is_full || self.phase == PhaseName::RollingBack)
+    }
+
     /// The status of a live agent, without the commits that only the caller knows.
     pub(crate) fn new(live: &Object, report: &RolloutReport) -> Self {
         let state = &report.state;

@@ -66,13 +66,13 @@ fn traffic(view: &AgentView) -> Option<String> {
     if status.details.has_inherited_pods {
         return Some("not known, because pods of an earlier candidate may still serve".to_owned());
     }
-    let weight = status.rollout.as_ref().map_or(0, |rollout| rollout.delivered_weight.percent());
-    if status.details.old_stable_pods.is_some() && weight < 100 {
+    if status.has_unknown_split() {
         return Some("not known, because stable may run two versions".to_owned());
     }
     if let Some(pods) = status.mode().words().traffic {
         return Some(pods.to_owned());
     }
+    let weight = status.rollout.as_ref().map_or(0, |rollout| rollout.delivered_weight.percent());
     let split = match weight {
         0 => "100% stable".to_owned(),
         100 => "100% candidate".to_owned(),

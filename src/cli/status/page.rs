@@ -6,7 +6,6 @@ use jiff::Timestamp;
 
 use super::lead::lead;
 use super::list::with_old_pods_warning;
-use crate::ids::Weight;
 use crate::report::history::MetricHistory;
 use crate::report::statements::statement_lines;
 use crate::report::times::{absolute, moment, span};
@@ -191,10 +190,14 @@ fn ready(pods: PodCounts) -> String {
 
 fn weight(view: &AgentView) -> Option<String> {
     let rollout = view.status.rollout.as_ref()?;
-    // If a Deployment has several versions, Serin counts only pods that certainly run the candidate.
-    let details = &view.status.details;
-    let has_other_pods = details.has_inherited_pods || details.old_stable_pods.is_some();
-    let bound = if has_other_pods && rollout.delivered_weight < Weight::FULL { "at least " } else { "" };
+    let bound = if view.status.details.has_inherited_pods {
+        // Among inherited pods, Serin counts only those that certainly run the candidate.
+        "at least "
+    } else if view.status.has_unknown_split() {
+        "about "
+    } else {
+        ""
+    };
     Some(format!("{}% desired, {bound}{}% delivered", rollout.desired_weight, rollout.delivered_weight))
 }
 

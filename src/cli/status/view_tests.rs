@@ -139,13 +139,18 @@ fn old_pods_of_stable_do_not_count_as_its_version() {
     {
         assert!(page.contains(words), "{words}: {page}");
     }
-    assert!(page.contains("at least 33% delivered"), "{page}");
+    assert!(page.contains("about 33% delivered"), "{page}");
     for summary in [render_list(std::slice::from_ref(&view), true, now()), render_line(&view)] {
         assert!(summary.contains(warning), "{summary}");
     }
 
     view.status.rollout.as_mut().unwrap().delivered_weight = crate::ids::Weight::FULL;
     assert!(render_page(&view, now()).contains("100% candidate"));
+
+    // In a rollback, the weight includes old pods that may not be available.
+    view.status.phase = PhaseName::RollingBack;
+    let page = render_page(&view, now());
+    assert!(page.contains("not known, because") && page.contains("about 100% delivered"), "{page}");
 }
 
 #[test]

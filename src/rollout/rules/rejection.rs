@@ -89,8 +89,7 @@ pub(crate) fn roll_back(
             removed_by: None,
         });
     }
-    // A revert and a newer release can both take the promoted version out of the spec again.
-    if rollout.phase == Phase::Promoting && agent.stable.digest != rollout.candidate.digest {
+    if rollout.phase == Phase::Promoting {
         note_reverted_pods(agent, &mut next.state);
     }
     if rollout.phase == Phase::Promoting && reason == RollbackReason::Superseded {

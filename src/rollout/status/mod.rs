@@ -105,10 +105,14 @@ pub(crate) fn render(
 
 /// See [`StatusDetails::old_stable_pods`].
 fn old_stable_pods(agent: &AgentContext<'_>, state: &RolloutState) -> Option<u32> {
-    let stable = agent.stable_deployment.as_ref().filter(|stable| stable.is_observed && stable.available > 0)?;
-    let is_reverted = state.pods.running.has_reverted_pods;
+    let stable = agent.stable_deployment.as_ref()?;
     let old = stable.old_pods();
-    (old > 0 && (is_reverted || missing::of_version(agent, AgentSide::Stable).is_some())).then_some(old)
+    if state.pods.running.has_reverted_pods && stable.ready > 0 {
+        // Until Kubernetes has seen the restored template, it counts the old pods as updated.
+        return Some(if old > 0 { old } else { stable.pods });
+    }
+    let is_serving = stable.is_observed && stable.available > 0;
+    (old > 0 && is_serving && missing::of_version(agent, AgentSide::Stable).is_some()).then_some(old)
 }
 
 /// The status of a suspended agent. `afterwards` has the writes that would follow the suspension.

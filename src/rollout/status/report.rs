@@ -97,13 +97,14 @@ impl RolloutReport {
     }
 }
 
-/// How many available pods of `stable` run the version of the candidate.
+/// How many available pods of `stable` run the version of the candidate. While a promotion is
+/// undone, this is an upper bound, because the counts do not say which pods are the available ones.
 fn promoted_pods(stable: &Deployment, state: &RolloutState, rollout: &ActiveRollout) -> u32 {
     let is_reverted = rollout.phase == Phase::RollingBack { reason: RollbackReason::PromotionReverted };
     // A promotion that is replaced is recorded before its rollout ends.
     let is_replaced = state.promotions.iter().any(|promotion| promotion.rollout == rollout.id);
-    if (is_reverted || is_replaced) && stable.digest.as_ref() == Some(&rollout.stable) {
-        // The template is restored, so the pods of the promotion are now the old ones.
+    if (is_reverted || is_replaced) && stable.digest.as_ref() != Some(&rollout.candidate.digest) {
+        // The template has changed again, so the pods of the promotion are now the old ones.
         stable.old_pods().min(stable.available)
     } else {
         stable.available_of(&rollout.candidate.digest)

@@ -363,17 +363,60 @@ fn stable_pods_of_a_reverted_promotion_do_not_count_as_the_stable_version() {
     assert_eq!(status(&test).details.old_stable_pods, None);
 }
 
-#[test]
-fn stable_pods_of_a_replaced_promotion_do_not_count_as_the_stable_version() {
+/// Version 2.0.0 is promoted by hand, and some pods of stable already run it.
+fn with_promotion_by_hand() -> AgentTest {
     let mut test = with_deadline(4, STEPS);
     test.add_pod_fault("bot:2.0.0", json!({"startsIn": 20}));
     test.release("1.0.0", "2.0.0", 30);
     test.steer("promote", "/status/active/id");
     test.seconds_until(|test| test.pods_of("agent-stable").contains("2.0.0"));
     test.run_for(25);
+    test
+}
+
+#[test]
+fn a_newer_release_does_not_undo_a_promotion_by_hand() {
+    let mut test = with_promotion_by_hand();
+    let release = test.release("2.0.0", "3.0.0", 0);
+    test.run_looking(900, |test| assert!(!test.pods_of("agent-stable").contains("1.0.0"), "{}", test.message()));
+    assert_eq!(test.versions(), ["4 bot:3.0.0 brief", "none"]);
+    test.assert_git_wait(&release, Some(ExitStatus::Ok), "live");
+
+    let mut test = with_promotion_by_hand();
+    test.release("brief", "rude", 600);
+    assert_eq!(test.versions(), ["4 bot:2.0.0 brief", "none"], "{}", test.message());
+    assert_eq!(test.in_git(VALUES), FIRST.replace("1.0.0", "2.0.0"));
+}
+
+#[test]
+fn a_revert_undoes_a_promotion_by_hand() {
+    let mut test = with_promotion_by_hand();
+    test.release("2.0.0", "1.0.0", 10);
+    assert!(test.pods_of("agent-stable").contains("1.0.0"), "{}", test.message());
+}
+
+#[test]
+fn a_newer_release_replaces_a_promotion_by_hand_that_gets_no_pods() {
+    let mut test = with_deadline(4, STEPS);
+    test.add_pod_fault("bot:2.0.0", json!({"waits": "ImagePullBackOff"}));
+    test.release("1.0.0", "2.0.0", 30);
+    test.steer("promote", "/status/active/id");
+    test.seconds_until(|test| test.message().starts_with("promoting"));
+    test.release("2.0.0", "3.0.0", 0);
+    test.run_looking(400, |test| assert!(ready(test) > 0, "{}", test.message()));
+    assert_eq!(test.versions(), ["4 bot:3.0.0 brief", "none"], "{}", test.message());
+}
+
+#[test]
+fn stable_pods_of_a_replaced_promotion_do_not_count_as_the_stable_version() {
+    let mut test = with_promotion_by_hand();
     test.add_pod_fault("bot:1.0.0", json!({"startsIn": 40}));
-    let release = test.release("2.0.0", "3.0.0", 10);
-    assert!(test.message().starts_with("replaced by a newer release"), "{}", test.message());
+    // The same push withdraws the promotion.
+    test.write(AGENT, &test.in_git(AGENT).replace("serin.dev/promote:", "example.com/promoted:"));
+    test.write(VALUES, &FIRST.replace("1.0.0", "3.0.0"));
+    test.deploy();
+    test.fetch();
+    test.run_for(10);
     assert_weight_counts_stable_pods(&test);
     assert!(view(&test).status.details.old_stable_pods.is_some());
 
@@ -384,7 +427,17 @@ fn stable_pods_of_a_replaced_promotion_do_not_count_as_the_stable_version() {
 
     test.run_for(900);
     assert_eq!(view(&test).status.details.old_stable_pods, None);
-    test.assert_git_wait(&release, Some(ExitStatus::Ok), "live");
+    assert_eq!(test.versions(), ["4 bot:3.0.0 brief", "none"]);
+}
+
+#[test]
+fn a_revert_is_not_released_while_pods_of_the_reverted_version_serve() {
+    let (mut test, _) = with_slow_revert();
+    test.run_looking(120, |test| {
+        let is_released = test.condition("Released").unwrap()["status"] == "True";
+        assert!(!is_released || versions_in_stable(test) == 1, "{}", test.message());
+    });
+    assert_eq!(test.condition("Released").unwrap()["status"], "True");
 }
 
 #[test]

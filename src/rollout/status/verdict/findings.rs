@@ -173,6 +173,9 @@ fn of_stable(agent: &AgentContext<'_>, next: &Transition) -> Vec<ReleaseFinding>
         found.push(ReleaseFinding::new(VerdictCause::Testing, "waiting for stable to answer a test message"));
     }
     found.extend(outage(agent, state));
+    if state.pods.running.has_reverted_pods {
+        found.push(ReleaseFinding::new(VerdictCause::Restoring, "waiting for stable to replace its old pods"));
+    }
     found.push(live(format!("stable runs {}", agent.stable.title()), state));
     found
 }

@@ -81,6 +81,8 @@ pub(crate) enum VerdictCause {
     Outage,
     /// New pods cannot start, or the Service does not fit them. Users may still get answers.
     AtRisk,
+    /// Stable still has pods of a promotion that was undone.
+    Restoring,
     /// Some pods are missing or are being replaced.
     Scaling,
     /// Nothing above holds.
@@ -125,6 +127,7 @@ impl VerdictCause {
             | Self::Promoting
             | Self::PodsStarting
             | Self::Testing
+            | Self::Restoring
             | Self::Scaling
             | Self::NotDeployed => VerdictState::Pending,
             Self::Reverting => VerdictState::Reverting,
