@@ -175,8 +175,11 @@ pub(crate) fn prove_before_next_release(agent: &AgentContext<'_>, state: &mut Ro
         && has_promotion(agent.edited_object(), rollout);
     let mut deployments = agent.stable_deployment.iter().chain(&agent.candidate_deployment);
     let has_pod = deployments.any(|deployment| deployment.available_of(&rollout.candidate.digest) > 0);
-    if is_promoted && has_pod && agent.is_settling() {
-        prove_spec(agent, state);
+    if is_promoted && has_pod && agent.is_settling() && agent.is_synced() {
+        prove_complete(agent, state);
+        if let Some(record) = &mut state.followed {
+            record.mark_stable();
+        }
     }
 }
 

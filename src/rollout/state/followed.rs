@@ -38,7 +38,7 @@ pub(crate) struct DeployRecord {
     pub(crate) version: Option<DeployedVersion>,
     /// Updated when git or the tool moves on.
     pub(crate) changes: LastChanges,
-    /// Updated only while the Deployment has the stable version.
+    /// Updated while the Deployment has the stable version, and by [`Self::mark_stable`].
     pub(crate) stable: StableCommits,
     /// The releases between stable and `version`, oldest first.
     pub(crate) replaced: Vec<ReplacedRelease>,
@@ -152,6 +152,21 @@ impl DeployRecord {
         let LastChanges { pushed, applied, .. } = &self.changes;
         let is_newer = *pushed != version.commit && *pushed != version.appeared_at;
         pushed.as_ref().filter(|_| applied.is_none() && is_newer)
+    }
+
+    /// Records that the version has become stable just as the Deployment leaves it, so that its
+    /// commits are not blamed for the next one.
+    pub(crate) fn mark_stable(&mut self) {
+        let Some(version) = &mut self.version else { return };
+        let best_first = [&version.commit, &version.revision, &version.appeared_at, &self.stable.origin];
+        self.stable.origin = best_first.iter().copied().find_map(Clone::clone);
+        self.stable.applied.clone_from(&self.changes.applied);
+        if !version.foreign.is_empty() {
+            self.stable.foreign.clone_from(&version.foreign);
+        }
+        version.commits.clear();
+        version.passed_steps = 0;
+        self.replaced.clear();
     }
 
     /// Whether the tool is known to lack the last change.

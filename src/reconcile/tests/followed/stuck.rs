@@ -389,6 +389,31 @@ fn a_newer_release_does_not_undo_a_promotion_by_hand() {
 }
 
 #[test]
+fn a_promotion_by_hand_is_no_suspect_if_the_next_release_fails() {
+    let release = |test: &mut AgentTest, old: &str, new: &str| {
+        let commit = test.set(old, new);
+        test.deploy();
+        test.patch(Kind::DEPLOYMENT, &json!({"metadata": {"annotations": {REVISION_ANNOTATION: commit}}}));
+        commit
+    };
+    let mut test = with_deadline(4, STEPS);
+    release(&mut test, "brief", "vague");
+    test.run_for(600);
+    test.add_pod_fault("bot:1.0.0", json!({"startsIn": 20}));
+    let fix = release(&mut test, "vague", "fixed");
+    test.run_for(20);
+    test.steer("promote", "/status/active/id");
+    test.seconds_until(|test| test.pods_of("agent-stable").contains("fixed"));
+    let promoted = test.in_git(VALUES);
+    release(&mut test, "fixed", "rude");
+    assert!(test.message().starts_with("promoting"), "{}", test.message());
+    assert_eq!(view(&test).status.deploy_record().unwrap().stable.origin, Some(fix));
+    test.run_for(600);
+    assert_eq!(test.in_git(VALUES), promoted, "{}", test.message());
+    assert_eq!(test.versions(), ["4 bot:1.0.0 fixed", "none"]);
+}
+
+#[test]
 fn a_revert_undoes_a_promotion_by_hand() {
     let mut test = with_promotion_by_hand();
     test.release("2.0.0", "1.0.0", 10);
