@@ -414,6 +414,25 @@ fn a_promotion_by_hand_is_no_suspect_if_the_next_release_fails() {
 }
 
 #[test]
+fn the_next_release_does_not_make_a_commit_live_before_its_promotion_ends() {
+    for is_promoted_by_hand in [true, false] {
+        let mut test = with_deadline(4, STEPS);
+        test.add_pod_fault("bot:2.0.0", json!({"startsIn": 20}));
+        let release = test.release("1.0.0", "2.0.0", 30);
+        if is_promoted_by_hand {
+            test.steer("promote", "/status/active/id");
+        }
+        test.seconds_until(|test| test.pods_of("agent-stable").contains("2.0.0"));
+        test.release("2.0.0", "3.0.0", 10);
+        assert!(test.message().starts_with("promoting"), "{}", test.message());
+        test.assert_git_wait(&release, None, "promotion");
+        test.seconds_until(|test| test.message().starts_with("step"));
+        test.run_for(30);
+        test.assert_git_wait(&release, Some(ExitStatus::Ok), "was live");
+    }
+}
+
+#[test]
 fn a_revert_undoes_a_promotion_by_hand() {
     let mut test = with_promotion_by_hand();
     test.release("2.0.0", "1.0.0", 10);
