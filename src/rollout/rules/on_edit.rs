@@ -168,7 +168,7 @@ pub(crate) fn prove_promoted(agent: &AgentContext<'_>, state: &mut RolloutState,
 }
 
 /// Records that a version that a person has promoted is proven, if it has a pod when the other tool
-/// deploys the next one. It is often a fix, and stable would otherwise return to the version before.
+/// deploys the next one. It is often a fix, so stable must not return to the version before.
 pub(crate) fn prove_before_next_release(agent: &AgentContext<'_>, state: &mut RolloutState, rollout: &ActiveRollout) {
     let is_promoted = rollout.phase == Phase::Promoting
         && rollout.candidate.digest == agent.stable.digest
@@ -177,9 +177,7 @@ pub(crate) fn prove_before_next_release(agent: &AgentContext<'_>, state: &mut Ro
     let has_pod = deployments.any(|deployment| deployment.available_of(&rollout.candidate.digest) > 0);
     if is_promoted && has_pod && agent.is_settling() && agent.is_synced() {
         prove_complete(agent, state);
-        if let Some(record) = &mut state.followed {
-            record.mark_stable();
-        }
+        state.mark_deployed_stable();
     }
 }
 

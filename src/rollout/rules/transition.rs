@@ -383,7 +383,7 @@ fn awaiting_promotion(
 /// The spec has the candidate's version, and stable rolls to it.
 fn promoting(agent: &AgentContext<'_>, rollout: &ActiveRollout, state: &RolloutState) -> PhaseOutcome {
     if agent.stable.digest != rollout.candidate.digest {
-        // The tool's next release also restores the old spec, if the promoted version is not proven.
+        // The tool's next release also restores the old spec if the promoted version is unproven.
         let is_released = agent.world.other_tool.is_some()
             && agent.candidate.as_ref().is_some_and(|newer| newer.digest != rollout.candidate.digest);
         let is_revert = agent.stable.digest == rollout.stable && !is_released;

@@ -38,7 +38,7 @@ pub(crate) struct DeployRecord {
     pub(crate) version: Option<DeployedVersion>,
     /// Updated when git or the tool moves on.
     pub(crate) changes: LastChanges,
-    /// Updated while the Deployment has the stable version, and by [`Self::mark_stable`].
+    /// Updated while the Deployment has the stable version, and by `mark_stable`.
     pub(crate) stable: StableCommits,
     /// The releases between stable and `version`, oldest first.
     pub(crate) replaced: Vec<ReplacedRelease>,
@@ -156,7 +156,7 @@ impl DeployRecord {
 
     /// Records that the version has become stable just as the Deployment leaves it, so that its
     /// commits are not blamed for the next one.
-    pub(crate) fn mark_stable(&mut self) {
+    fn mark_stable(&mut self) {
         let Some(version) = &mut self.version else { return };
         let best_first = [&version.commit, &version.revision, &version.appeared_at, &self.stable.origin];
         self.stable.origin = best_first.iter().copied().find_map(Clone::clone);
@@ -179,6 +179,13 @@ impl DeployRecord {
 impl RolloutState {
     pub(crate) fn record_deploy(&mut self, record: &DeployRecord) {
         self.followed = Some(Box::new(record.clone()));
+    }
+
+    /// See `DeployRecord::mark_stable`.
+    pub(crate) fn mark_deployed_stable(&mut self) {
+        if let Some(record) = &mut self.followed {
+            record.mark_stable();
+        }
     }
 
     /// The rejection of the version that the Deployment has.
