@@ -26,6 +26,7 @@ from http.server import BaseHTTPRequestHandler
 from pathlib import Path
 from socketserver import ThreadingTCPServer
 from typing import Any
+from urllib.parse import parse_qs
 
 Json = Any
 REPOSITORY = "/tmp/git/config"
@@ -202,11 +203,14 @@ class Handler(BaseHTTPRequestHandler):
         self.answer(200, ROUTES[self.path](None))
 
     def do_POST(self) -> None:
-        body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-        if self.path == "/v1/chat/completions":
-            self.complete(body)
+        path, _, query = self.path.partition("?")
+        body = self.rfile.read(int(self.headers["Content-Length"]))
+        # The tests send no body.
+        argument = json.loads(body or parse_qs(query)["argument"][0])
+        if path == "/v1/chat/completions":
+            self.complete(argument)
         else:
-            self.answer(200, ROUTES[self.path.partition("?")[0]](body))
+            self.answer(200, ROUTES[path](argument))
 
     def answer(self, status: int, value: Json) -> None:
         body = json.dumps(value).encode()

@@ -124,9 +124,13 @@ impl Namespace {
     }
 
     /// Sends a POST request to `NAME:PORT/PATH` of a pod, through the API server.
-    pub(crate) async fn post(&self, pod: &str, path: &str, body: &Value) -> Value {
-        let url = format!("/api/v1/namespaces/{}/pods/{pod}/proxy{path}", self.namespace);
-        let request = axum::http::Request::post(url).body(body.to_string().into_bytes()).unwrap();
+    ///
+    /// The request has a query parameter and no body. If a pod answers a request with a body very
+    /// quickly, the proxy of the API server can cut the response off (golang/go#40747).
+    pub(crate) async fn post(&self, pod: &str, path: &str, parameter: &str, value: &str) -> Value {
+        let query = url::form_urlencoded::Serializer::new(String::new()).append_pair(parameter, value).finish();
+        let url = format!("/api/v1/namespaces/{}/pods/{pod}/proxy{path}?{query}", self.namespace);
+        let request = axum::http::Request::post(url).body(Vec::new()).unwrap();
         self.client.request(request).await.unwrap_or_else(|error| panic!("{pod}{path}: {error}"))
     }
 

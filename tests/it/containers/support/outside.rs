@@ -104,7 +104,8 @@ impl Outside {
     }
 
     async fn call<T: DeserializeOwned>(&self, path: &str, argument: Value) -> T {
-        serde_json::from_value(self.home.post(&format!("{POD}:8080"), path, &argument).await).unwrap()
+        let answer = self.home.post(&format!("{POD}:8080"), path, "argument", &argument.to_string()).await;
+        serde_json::from_value(answer).unwrap()
     }
 
     /// Lets the git server hang with `STOP`, and go on with `CONT`.

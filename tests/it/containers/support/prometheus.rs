@@ -1,6 +1,6 @@
 //! A real Prometheus in a pod.
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::cluster::Namespace;
 use super::installation::Installation;
@@ -33,7 +33,6 @@ pub(crate) async fn start(site: &Installation) -> String {
 
 /// Whether a query returns data now.
 pub(crate) async fn returns_data(home: &Namespace, query: &str) -> bool {
-    let query = url::form_urlencoded::Serializer::new(String::new()).append_pair("query", query).finish();
-    let answer = home.post(&format!("{POD}:9090"), &format!("/api/v1/query?{query}"), &Value::Null).await;
+    let answer = home.post(&format!("{POD}:9090"), "/api/v1/query", "query", query).await;
     !answer["data"]["result"].as_array().unwrap().is_empty()
 }
