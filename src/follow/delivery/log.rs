@@ -116,8 +116,7 @@ fn is_promotion_reverted(seen: &FollowInput<'_>, record: &DeployRecord) -> bool 
 
 /// Whether the rolled-back version still serves, so that its revert has not been live.
 fn is_rollback_incomplete(seen: &FollowInput<'_>) -> bool {
-    seen.state.pods.running.has_reverted_pods
-        || seen.live.is_some_and(|live| StatusDetails::read(live).is_rollback_blocked)
+    seen.state.pods.running.is_restoring || seen.live.is_some_and(|live| StatusDetails::read(live).is_rollback_blocked)
 }
 
 /// If the tool deploys a version again, its commits get the verdict of that release.

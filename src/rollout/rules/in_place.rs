@@ -34,7 +34,7 @@ const RETEST_DELAY: SignedDuration = SignedDuration::from_secs(3);
 pub(crate) fn next(agent: &AgentContext<'_>) -> Transition {
     let mut next = Transition::to(agent.state.clone(), None);
     // After a switch from canaries, stable stays until the workload has its own pods.
-    rejection::forget_reverted_pods(agent, &mut next.state);
+    rejection::finish_restoring(agent, &mut next.state);
     if let VersionOrigin::Cluster(DeployUpdate::Record { record, .. }) = &agent.world.version_origin
         && agent.is_synced()
     {

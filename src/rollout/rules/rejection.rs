@@ -90,7 +90,7 @@ pub(crate) fn roll_back(
         });
     }
     if rollout.phase == Phase::Promoting {
-        note_reverted_pods(agent, &mut next.state);
+        start_restoring(agent, &mut next.state);
     }
     if rollout.phase == Phase::Promoting && reason == RollbackReason::Superseded {
         // The promotion is in git, so a person can still revert it.
@@ -104,14 +104,14 @@ pub(crate) fn roll_back(
 }
 
 /// Records whether stable has pods of the promotion that is being undone.
-fn note_reverted_pods(agent: &AgentContext<'_>, state: &mut RolloutState) {
-    state.pods.running.has_reverted_pods = agent.has_old_stable_pods();
+fn start_restoring(agent: &AgentContext<'_>, state: &mut RolloutState) {
+    state.pods.running.is_restoring = agent.has_old_stable_pods();
 }
 
 /// Forgets the pods of an undone promotion once stable has replaced all its old pods.
-pub(super) fn forget_reverted_pods(agent: &AgentContext<'_>, state: &mut RolloutState) {
+pub(super) fn finish_restoring(agent: &AgentContext<'_>, state: &mut RolloutState) {
     if !agent.has_old_stable_pods() {
-        state.pods.running.has_reverted_pods = false;
+        state.pods.running.is_restoring = false;
     }
 }
 
@@ -273,7 +273,7 @@ fn record_revert(agent: &AgentContext<'_>, next: &mut Transition, promotion: Pro
             removed_by: None,
         });
     }
-    note_reverted_pods(agent, &mut next.state);
+    start_restoring(agent, &mut next.state);
     let (rolled_back, at) = (Some(reason), agent.now);
     next.state.last_result = Some(RolloutResult {
         rollout: rollout.clone(),

@@ -131,7 +131,7 @@ fn without_record(agent: &AgentContext<'_>, next: Transition, why: &str) -> Tran
 fn decide(agent: &AgentContext<'_>) -> Transition {
     let mut next = Transition::to(agent.state.clone(), None);
     next.state.pods.room = room::measure(agent);
-    rejection::forget_reverted_pods(agent, &mut next.state);
+    rejection::finish_restoring(agent, &mut next.state);
     if let VersionOrigin::Cluster(DeployUpdate::Record { record, .. }) = &agent.world.version_origin {
         next.state.record_deploy(record);
     }

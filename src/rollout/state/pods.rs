@@ -150,7 +150,7 @@ pub(crate) struct RunningVersion {
     pub(crate) unguarded: Option<UnguardedCases>,
     /// Whether stable may still have pods of a promotion that was reverted or replaced.
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) has_reverted_pods: bool,
+    pub(crate) is_restoring: bool,
 }
 
 impl RunningVersion {

@@ -107,7 +107,7 @@ pub(crate) fn render(
 fn old_stable_pods(agent: &AgentContext<'_>, state: &RolloutState) -> Option<u32> {
     let stable = agent.stable_deployment.as_ref()?;
     let old = stable.old_pods();
-    if state.pods.running.has_reverted_pods && stable.ready > 0 {
+    if state.pods.running.is_restoring && stable.ready > 0 {
         // Until Kubernetes has seen the restored template, it counts the old pods as updated.
         return Some(if old > 0 { old } else { stable.pods });
     }

@@ -173,7 +173,7 @@ fn of_stable(agent: &AgentContext<'_>, next: &Transition) -> Vec<ReleaseFinding>
         found.push(ReleaseFinding::new(VerdictCause::Testing, "waiting for stable to answer a test message"));
     }
     found.extend(outage(agent, state));
-    if state.pods.running.has_reverted_pods {
+    if state.pods.running.is_restoring {
         found.push(ReleaseFinding::new(VerdictCause::Restoring, "waiting for stable to replace its old pods"));
     }
     found.push(live(format!("stable runs {}", agent.stable.title()), state));
