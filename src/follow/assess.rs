@@ -396,16 +396,12 @@ impl FollowInput<'_> {
         for commit in [&mut version.commit, &mut version.revision, &mut version.appeared_at, &mut stable.origin] {
             commit.take_if(|commit| self.off_branch.contains(commit));
         }
+        stable.spec = self.tool.applied_spec.clone().or(stable.spec);
+        let mut record = DeployRecord { stable, ..self.record(version) };
+        record.mark_stable(self.tool.foreign_applied.clone());
         // A shallow mirror may lack the last change.
         let tip = self.has_paths().then(|| self.tip.clone());
-        let best_first = [&version.commit, &version.revision, &version.appeared_at, &stable.origin, &self.pushed, &tip];
-        stable.origin = best_first.iter().copied().find_map(Clone::clone);
-        stable.applied = self.changes().applied;
-        if !self.tool.foreign_applied.is_empty() {
-            stable.foreign.clone_from(&self.tool.foreign_applied);
-        }
-        stable.spec = self.tool.applied_spec.clone().or(stable.spec);
-        let version = DeployedVersion { commits: Vec::new(), passed_steps: 0, ..version };
-        DeployRecord { stable, replaced: Vec::new(), ..self.record(version) }
+        record.stable.origin = record.stable.origin.or_else(|| self.pushed.clone()).or(tip);
+        record
     }
 }

@@ -167,8 +167,11 @@ pub(crate) fn prove_promoted(agent: &AgentContext<'_>, state: &mut RolloutState,
     }
 }
 
-/// Records that a version that a person has promoted is proven, if it has a pod when the other tool
-/// deploys the next one. It is often a fix, so stable must not return to the version before.
+/// Lets a promotion by hand finish although the other tool has deployed the next version.
+///
+/// Such a version is often a fix, and is usually proven only when all its pods are available. Until
+/// then, the next version would return stable to the one before the fix. So one available pod is
+/// enough to prove it here.
 pub(crate) fn prove_before_next_release(agent: &AgentContext<'_>, state: &mut RolloutState, rollout: &ActiveRollout) {
     let is_promoted = rollout.phase == Phase::Promoting
         && rollout.candidate.digest == agent.stable.digest

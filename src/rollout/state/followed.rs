@@ -38,7 +38,7 @@ pub(crate) struct DeployRecord {
     pub(crate) version: Option<DeployedVersion>,
     /// Updated when git or the tool moves on.
     pub(crate) changes: LastChanges,
-    /// Updated while the Deployment has the stable version, and by `mark_stable`.
+    /// Updated when the recorded version is the stable one.
     pub(crate) stable: StableCommits,
     /// The releases between stable and `version`, oldest first.
     pub(crate) replaced: Vec<ReplacedRelease>,
@@ -154,15 +154,15 @@ impl DeployRecord {
         pushed.as_ref().filter(|_| applied.is_none() && is_newer)
     }
 
-    /// Records that the version has become stable just as the Deployment leaves it, so that its
-    /// commits are not blamed for the next one.
-    fn mark_stable(&mut self) {
+    /// Records that the version is stable, so that its commits are not blamed for a later one.
+    /// `foreign` has the revisions of other sources with which it runs, if they are known.
+    pub(crate) fn mark_stable(&mut self, foreign: BTreeSet<String>) {
         let Some(version) = &mut self.version else { return };
         let best_first = [&version.commit, &version.revision, &version.appeared_at, &self.stable.origin];
         self.stable.origin = best_first.iter().copied().find_map(Clone::clone);
         self.stable.applied.clone_from(&self.changes.applied);
-        if !version.foreign.is_empty() {
-            self.stable.foreign.clone_from(&version.foreign);
+        if !foreign.is_empty() {
+            self.stable.foreign = foreign;
         }
         version.commits.clear();
         version.passed_steps = 0;
@@ -181,10 +181,11 @@ impl RolloutState {
         self.followed = Some(Box::new(record.clone()));
     }
 
-    /// See `DeployRecord::mark_stable`.
+    /// Records that the recorded version has become stable just as the Deployment leaves it.
     pub(crate) fn mark_deployed_stable(&mut self) {
         if let Some(record) = &mut self.followed {
-            record.mark_stable();
+            let foreign = record.version.as_ref().map(|version| version.foreign.clone());
+            record.mark_stable(foreign.unwrap_or_default());
         }
     }
 
