@@ -105,16 +105,21 @@ pub(crate) fn plan_status(world: &World, mut status: Object, plan: &mut Plan) {
         let can_wait = observed.is_none_or(|observed| observed == agent.generation())
             && !is_suspended(agent)
             && agent.condition(&ConditionType::Suspended.to_string()).is_none()
-            && without_old_pods(written) != without_old_pods(status.clone());
+            && !differ_only_in_old_pods(&written, &status);
         plan.push(PlannedWrite { stage: Stage::Status, write: apply(status, Some(agent), Part::Status), can_wait });
     }
 }
 
 /// A change of only this count is written at once. If it started the delay, the next message would
 /// appear at another second than in the timelines of 0.6.0, which lacks the count.
-fn without_old_pods(mut status: Object) -> Object {
-    status.set(&["status", "details", "oldStablePods"], Value::Null);
-    status
+fn differ_only_in_old_pods(written: &Object, status: &Object) -> bool {
+    let count = "/status/details/oldStablePods";
+    let without_count = |status: &Object| {
+        let mut status = status.clone();
+        status.set(&["status", "details", "oldStablePods"], Value::Null);
+        status
+    };
+    written.at(count) != status.at(count) && without_count(written) == without_count(status)
 }
 
 /// Returns a decision about an agent in git, for the caller to commit. For any other agent, adds a
