@@ -94,6 +94,7 @@ fn is_newer_than_rollback(cause: VerdictCause) -> bool {
             | VerdictCause::NotTested
             | VerdictCause::CannotStart
             | VerdictCause::RejectedEarlierStage
+            | VerdictCause::Queued
             | VerdictCause::OnTrial
     )
 }

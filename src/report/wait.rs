@@ -52,11 +52,11 @@ impl ChangeResult {
     /// The result for a `verdict`.
     pub(crate) fn of(verdict: &ReleaseVerdict, seen: &WaitContext<'_>) -> Self {
         match verdict.state {
-            VerdictState::Pending => {
-                let is_of_rollout = matches!(verdict.cause, VerdictCause::OnTrial | VerdictCause::Promoting);
-                let progress = seen.rollout.filter(|_| is_of_rollout);
-                Self::Pending(progress.unwrap_or(&verdict.message).to_owned())
-            }
+            VerdictState::Pending => Self::Pending(match (verdict.cause, seen.rollout) {
+                (VerdictCause::OnTrial | VerdictCause::Promoting, Some(progress)) => progress.to_owned(),
+                (VerdictCause::Queued, Some(progress)) => format!("{} ({progress})", verdict.message),
+                _ => verdict.message.clone(),
+            }),
             VerdictState::Reverting => {
                 let action = seen.mode.words().revert_it;
                 Self::Pending(format!("the release has failed; waiting for Serin to {action}"))

@@ -6,11 +6,13 @@
 //! | `problem` | which commit an error of the tool is about, and whether it is final |
 //! | `correction` | whether a commit waits behind the release that it corrects |
 //! | `log` | what has become of each recent commit |
+//! | `promotion` | which of these commits still wait for the end of their promotion |
 
 pub(crate) mod correction;
 mod log;
 pub(crate) mod partial;
 pub(crate) mod problem;
+mod promotion;
 
 use std::collections::BTreeMap;
 
@@ -50,6 +52,7 @@ pub(super) fn complete(seen: &FollowInput<'_>, mut record: DeployRecord) -> Depl
         stamps: stamps(seen, &record),
         ..record.delivery
     };
+    promotion::track(seen, &mut record.delivery);
     record
 }
 

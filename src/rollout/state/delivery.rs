@@ -1,7 +1,7 @@
 //! How far the tool of a followed Deployment has come with each recent commit, and what stops it.
 //! `follow/delivery` decides each field.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use jiff::Timestamp;
@@ -28,6 +28,8 @@ pub(crate) struct DeliveryRecord {
     /// pipeline has named. Newest first.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) other_commits: Vec<TrackedChange>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) promotion: Option<UnfinishedPromotion>,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) problem: Option<ToolProblem>,
     #[serde(skip_serializing_if = "is_default")]
@@ -68,6 +70,15 @@ pub(crate) enum ChangeState {
     RolledBack { version: Digest },
     /// Another release has come before its verdict.
     Replaced,
+}
+
+/// A promotion that is still running although the Deployment has the next version.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct UnfinishedPromotion {
+    pub(crate) version: Digest,
+    /// They have no verdict yet. The logs list them as `Released`, because 0.6.0 could not read
+    /// another state after a downgrade.
+    pub(crate) commits: BTreeSet<CommitSha>,
 }
 
 /// Why the tool has not deployed a commit.
@@ -150,6 +161,11 @@ impl DeployRecord {
     /// Whether there is evidence that the tool has deployed this very `change`.
     pub(crate) fn is_deployed(&self, change: &CommitSha) -> bool {
         self.is_made_by(change) || self.changes.applied.as_ref() == Some(change)
+    }
+
+    /// Whether a `change` belongs to an [`UnfinishedPromotion`].
+    pub(crate) fn is_being_promoted(&self, change: &CommitSha) -> bool {
+        self.delivery.promotion.as_ref().is_some_and(|promotion| promotion.commits.contains(change))
     }
 
     /// The version with which a `change` was rejected or withdrawn.

@@ -23,6 +23,7 @@ mod in_place;
 mod istio;
 mod neighbours;
 mod pins;
+mod promotions;
 mod release_check;
 mod released;
 mod renderer;

@@ -9,7 +9,7 @@ use crate::measure::MeasurementAccess as _;
 use crate::reconcile::agent::access::AgentAccess;
 use crate::rollout::status::details::StatusDetails;
 
-fn with_deadline(replicas: u32, steps: &str) -> AgentTest {
+pub(super) fn with_deadline(replicas: u32, steps: &str) -> AgentTest {
     let mut test = installed();
     test.set_mesh("prod", steps.contains("mesh"));
     test.push_files(&[(AGENT, following(&format!("replicas: {replicas}"), steps).replace("20s}}", "10m}}"))]);
@@ -17,7 +17,7 @@ fn with_deadline(replicas: u32, steps: &str) -> AgentTest {
 }
 
 /// Version 2.0.0 is being promoted. The candidate serves, and stable gets no ready pod.
-fn without_stable_pods(steps: &str) -> AgentTest {
+pub(super) fn without_stable_pods(steps: &str) -> AgentTest {
     let mut test = with_deadline(4, steps);
     test.release("1.0.0", "2.0.0", 0);
     test.seconds_until(|test| test.message().contains("pause"));
@@ -59,7 +59,7 @@ pub(super) fn with_each_record() -> [AgentTest; 4] {
     [promoting, in_quota, aborted, with_slow_revert().0]
 }
 
-fn ready(test: &AgentTest) -> i64 {
+pub(super) fn ready(test: &AgentTest) -> i64 {
     test.serving().iter().sum()
 }
 
@@ -330,7 +330,7 @@ fn with_slow_revert() -> (AgentTest, CommitSha) {
 }
 
 /// Stable has pods with the version of the candidate, and the delivered weight includes them.
-fn assert_weight_counts_stable_pods(test: &AgentTest) {
+pub(super) fn assert_weight_counts_stable_pods(test: &AgentTest) {
     let pods = test.cluster.pods();
     let version = &pods.iter().find(|pod| pod.deployment.name == "agent-canary").unwrap().version_digest;
     let available = pods.iter().filter(|pod| pod.is_available && pod.deployment.name.starts_with("agent-"));
@@ -361,117 +361,6 @@ fn stable_pods_of_a_reverted_promotion_do_not_count_as_the_stable_version() {
     test.run_for(120);
     assert_eq!(test.versions(), ["4 bot:1.0.0 brief", "none"]);
     assert_eq!(status(&test).details.old_stable_pods, None);
-}
-
-/// Version 2.0.0 is promoted by hand, and some pods of stable already run it.
-fn with_promotion_by_hand() -> AgentTest {
-    let mut test = with_deadline(4, STEPS);
-    test.add_pod_fault("bot:2.0.0", json!({"startsIn": 20}));
-    test.release("1.0.0", "2.0.0", 30);
-    test.steer("promote", "/status/active/id");
-    test.seconds_until(|test| test.pods_of("agent-stable").contains("2.0.0"));
-    test.run_for(25);
-    test
-}
-
-#[test]
-fn a_newer_release_does_not_undo_a_promotion_by_hand() {
-    let mut test = with_promotion_by_hand();
-    let release = test.release("2.0.0", "3.0.0", 0);
-    test.run_looking(900, |test| assert!(!test.pods_of("agent-stable").contains("1.0.0"), "{}", test.message()));
-    assert_eq!(test.versions(), ["4 bot:3.0.0 brief", "none"]);
-    test.assert_git_wait(&release, Some(ExitStatus::Ok), "live");
-
-    let mut test = with_promotion_by_hand();
-    test.release("brief", "rude", 600);
-    assert_eq!(test.versions(), ["4 bot:2.0.0 brief", "none"], "{}", test.message());
-    assert_eq!(test.in_git(VALUES), FIRST.replace("1.0.0", "2.0.0"));
-}
-
-#[test]
-fn a_promotion_by_hand_is_no_suspect_if_the_next_release_fails() {
-    let release = |test: &mut AgentTest, old: &str, new: &str| {
-        let commit = test.set(old, new);
-        test.deploy();
-        test.patch(Kind::DEPLOYMENT, &json!({"metadata": {"annotations": {REVISION_ANNOTATION: commit}}}));
-        commit
-    };
-    let mut test = with_deadline(4, STEPS);
-    release(&mut test, "brief", "vague");
-    test.run_for(600);
-    test.add_pod_fault("bot:1.0.0", json!({"startsIn": 20}));
-    let fix = release(&mut test, "vague", "fixed");
-    test.run_for(20);
-    test.steer("promote", "/status/active/id");
-    test.seconds_until(|test| test.pods_of("agent-stable").contains("fixed"));
-    let promoted = test.in_git(VALUES);
-    release(&mut test, "fixed", "rude");
-    assert!(test.message().starts_with("promoting"), "{}", test.message());
-    assert_eq!(view(&test).status.deploy_record().unwrap().stable.origin, Some(fix));
-    test.run_for(600);
-    assert_eq!(test.in_git(VALUES), promoted, "{}", test.message());
-    assert_eq!(test.versions(), ["4 bot:1.0.0 fixed", "none"]);
-}
-
-#[test]
-fn the_next_release_does_not_make_a_commit_live_before_its_promotion_ends() {
-    for is_promoted_by_hand in [true, false] {
-        let mut test = with_deadline(4, STEPS);
-        test.add_pod_fault("bot:2.0.0", json!({"startsIn": 20}));
-        let release = test.release("1.0.0", "2.0.0", 30);
-        if is_promoted_by_hand {
-            test.steer("promote", "/status/active/id");
-        }
-        test.seconds_until(|test| test.pods_of("agent-stable").contains("2.0.0"));
-        test.release("2.0.0", "3.0.0", 10);
-        assert!(test.message().starts_with("promoting"), "{}", test.message());
-        test.assert_git_wait(&release, None, "promotion");
-        test.seconds_until(|test| test.message().starts_with("step"));
-        test.run_for(30);
-        test.assert_git_wait(&release, Some(ExitStatus::Ok), "was live");
-    }
-}
-
-#[test]
-fn a_revert_undoes_a_promotion_by_hand() {
-    let mut test = with_promotion_by_hand();
-    test.release("2.0.0", "1.0.0", 10);
-    assert!(test.pods_of("agent-stable").contains("1.0.0"), "{}", test.message());
-}
-
-#[test]
-fn a_newer_release_replaces_a_promotion_by_hand_that_gets_no_pods() {
-    let mut test = with_deadline(4, STEPS);
-    test.add_pod_fault("bot:2.0.0", json!({"waits": "ImagePullBackOff"}));
-    test.release("1.0.0", "2.0.0", 30);
-    test.steer("promote", "/status/active/id");
-    test.seconds_until(|test| test.message().starts_with("promoting"));
-    test.release("2.0.0", "3.0.0", 0);
-    test.run_looking(400, |test| assert!(ready(test) > 0, "{}", test.message()));
-    assert_eq!(test.versions(), ["4 bot:3.0.0 brief", "none"], "{}", test.message());
-}
-
-#[test]
-fn stable_pods_of_a_replaced_promotion_do_not_count_as_the_stable_version() {
-    let mut test = with_promotion_by_hand();
-    test.add_pod_fault("bot:1.0.0", json!({"startsIn": 40}));
-    // The same push withdraws the promotion.
-    test.write(AGENT, &test.in_git(AGENT).replace("serin.dev/promote:", "example.com/promoted:"));
-    test.write(VALUES, &FIRST.replace("1.0.0", "3.0.0"));
-    test.deploy();
-    test.fetch();
-    test.run_for(10);
-    assert_weight_counts_stable_pods(&test);
-    assert!(view(&test).status.details.old_stable_pods.is_some());
-
-    test.seconds_until(|test| test.message().starts_with("step"));
-    let status = view(&test).status;
-    assert!(status.details.old_stable_pods.is_some());
-    assert_eq!(status.rollout.unwrap().delivered_weight, Weight::ZERO);
-
-    test.run_for(900);
-    assert_eq!(view(&test).status.details.old_stable_pods, None);
-    assert_eq!(test.versions(), ["4 bot:3.0.0 brief", "none"]);
 }
 
 #[test]

@@ -3,7 +3,6 @@
 use super::{ReleaseVerdict, VerdictCause, VerdictState};
 use crate::api::deploy_tool::ProblemState;
 use crate::rollout::input::context::AgentContext;
-use crate::rollout::state::active::Phase;
 use crate::rollout::state::candidates::RejectedCandidate;
 use crate::rollout::state::delivery::{ChangeState, TrackedChange};
 use crate::rollout::state::followed::DeployRecord;
@@ -115,8 +114,7 @@ fn of_release(
         },
         // The log has no verdict on a Deployment that Serin refuses, but the live release has.
         ChangeState::Pushed | ChangeState::Overwritten { .. } | ChangeState::Deployed => CommitProgress::Deployed,
-        // The log moves on with the next release, which can arrive before stable has all its pods.
-        ChangeState::Released if is_being_promoted(change, state) => {
+        ChangeState::Released if record.is_being_promoted(&change.commit) => {
             CommitProgress::Pending { message: "waiting for its promotion to end".to_owned() }
         }
         ChangeState::Released => CommitProgress::Released,
@@ -125,11 +123,6 @@ fn of_release(
             CommitProgress::Failed { message: rejection.map_or(WITHDRAWN.to_owned(), |it| failure_of(change, it)) }
         }
     }
-}
-
-fn is_being_promoted(change: &TrackedChange, state: &RolloutState) -> bool {
-    let promoting = state.active.as_ref().filter(|rollout| rollout.phase == Phase::Promoting);
-    promoting.and_then(|rollout| rollout.candidate.commit.as_ref()).is_some_and(|commit| commit.hash == change.commit)
 }
 
 /// A commit shares the verdict of a later one, unless it is known to have been deployed before.

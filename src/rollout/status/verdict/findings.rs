@@ -128,9 +128,18 @@ fn of_candidate(agent: &AgentContext<'_>, next: &Transition) -> Vec<ReleaseFindi
         Some(why @ (WaitReason::SwitchedOff | WaitReason::EarlierStage { .. })) => {
             ReleaseFinding::new(VerdictCause::OnTrial, why.to_string())
         }
+        _ if is_queued(agent, state) => {
+            ReleaseFinding::new(VerdictCause::Queued, "waiting for the previous rollout to end")
+        }
         Some(_) | None => ReleaseFinding::new(VerdictCause::OnTrial, "the version is not promoted yet"),
     });
     found
+}
+
+/// Whether the rollout in progress is that of another version than the candidate.
+fn is_queued(agent: &AgentContext<'_>, state: &RolloutState) -> bool {
+    let (Some(candidate), Some(rollout)) = (&agent.candidate, &state.active) else { return false };
+    rollout.candidate.digest != candidate.digest
 }
 
 /// Whether the candidate is kept, or serves in place of stable and gives no answer either.

@@ -63,6 +63,8 @@ pub(crate) enum VerdictCause {
     Reverted,
     /// The agent in `rollout.after` has rejected the same release.
     RejectedEarlierStage,
+    /// The rollout of another version has to end first.
+    Queued,
     /// Its rollout is in progress, or waits to start.
     OnTrial,
 
@@ -123,6 +125,7 @@ impl VerdictCause {
             | Self::Settling
             | Self::PartlyApplied
             | Self::Starting
+            | Self::Queued
             | Self::OnTrial
             | Self::Promoting
             | Self::PodsStarting

@@ -1,0 +1,48 @@
+//! The commits of a version that the Deployment leaves before its promotion has ended.
+
+use std::collections::BTreeSet;
+
+use crate::decision::RollbackReason;
+use crate::follow::assess::FollowInput;
+use crate::ids::{CommitSha, Digest};
+use crate::rollout::state::active::Phase;
+use crate::rollout::state::delivery::{ChangeState, DeliveryRecord, UnfinishedPromotion};
+use crate::rollout::state::recorded::RolloutState;
+
+/// Notes the commits that the logs of `delivery` mark as released during a promotion. After the
+/// promotion, gives them its result.
+pub(super) fn track(seen: &FollowInput<'_>, delivery: &mut DeliveryRecord) {
+    let unfinished = delivery.promotion.take();
+    if let Some(rollout) = seen.state.active.as_ref().filter(|rollout| rollout.phase == Phase::Promoting) {
+        let mut commits = &released(delivery) - &released(&seen.before.delivery);
+        commits.extend(unfinished.into_iter().flat_map(|promotion| promotion.commits));
+        if !commits.is_empty() {
+            delivery.promotion = Some(UnfinishedPromotion { version: rollout.candidate.digest.clone(), commits });
+        }
+    } else if let Some(UnfinishedPromotion { version, commits }) = unfinished {
+        let result = result_of_promotion(seen.state, version);
+        let changes = delivery.log.iter_mut().chain(&mut delivery.other_commits);
+        for change in changes.filter(|change| change.state == ChangeState::Released && commits.contains(&change.commit))
+        {
+            change.state = result.clone();
+        }
+    }
+}
+
+fn released(delivery: &DeliveryRecord) -> BTreeSet<CommitSha> {
+    let changes = delivery.log.iter().chain(&delivery.other_commits);
+    changes.filter(|change| change.state == ChangeState::Released).map(|change| change.commit.clone()).collect()
+}
+
+/// The result of the promotion of `version`, which has just ended.
+fn result_of_promotion(state: &RolloutState, version: Digest) -> ChangeState {
+    let rolled_back = match state.active.as_ref().map(|rollout| &rollout.phase) {
+        Some(Phase::RollingBack { reason }) => Some(*reason),
+        Some(_) | None => state.last_result.as_ref().and_then(|result| result.rolled_back),
+    };
+    match rolled_back {
+        None => ChangeState::Released,
+        Some(RollbackReason::Superseded) => ChangeState::Replaced,
+        Some(_) => ChangeState::RolledBack { version },
+    }
+}
