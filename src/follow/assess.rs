@@ -17,6 +17,7 @@ use crate::api::workload::{ReleaseStamp, pod_source, revert_paths};
 use crate::ids::{CommitSha, Digest};
 use crate::manifest::workload::followed::rejoin;
 use crate::object::Object;
+use crate::rollout::state::active::{ActiveRollout, Phase};
 use crate::rollout::state::candidates::RejectedCandidate;
 use crate::rollout::state::followed::{DeployRecord, DeployedVersion, LastChanges, RevertProgress, StableCommits};
 use crate::rollout::state::recorded::RolloutState;
@@ -193,6 +194,11 @@ impl FollowInput<'_> {
         self.digest() != self.before.digest()
     }
 
+    /// Whether Serin can follow the live version, and that version needs a rollout.
+    pub(crate) fn is_unproven(&self) -> bool {
+        self.joined.as_ref().is_ok_and(|joined| !self.state.is_proven(&joined.version, self.manifest.namespace()))
+    }
+
     /// The pod label `helm.sh/chart`. `None` also if the tool reports commits, which are better
     /// evidence.
     pub(crate) fn chart_label(&self) -> Option<&str> {
@@ -245,6 +251,11 @@ impl FollowInput<'_> {
         let is_return = self.other_stable_version(joined).is_some()
             && self.state.is_proven(&joined.version, self.manifest.namespace());
         maintains_stable(self.manifest) && self.before.mode.runs_pods() && has_new_template && (is_cut_off || is_return)
+    }
+
+    /// The rollout whose version stable is rolling to.
+    pub(super) fn promotion(&self) -> Option<&ActiveRollout> {
+        self.state.active.as_ref().filter(|rollout| rollout.phase == Phase::Promoting)
     }
 
     /// The rejection of the live version.

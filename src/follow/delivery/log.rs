@@ -2,7 +2,6 @@
 
 use crate::follow::assess::FollowInput;
 use crate::ids::CommitSha;
-use crate::rollout::state::active::Phase;
 use crate::rollout::state::delivery::{ChangeState, TrackedChange};
 use crate::rollout::state::followed::DeployRecord;
 use crate::rollout::status::details::StatusDetails;
@@ -100,7 +99,9 @@ fn end_of_previous_version(seen: &FollowInput<'_>, record: &DeployRecord) -> Opt
     Some(if is_promotion_reverted(seen, record) {
         ChangeState::RolledBack { version: previous.clone() }
     } else if seen.is_stable(&seen.before) {
-        if is_rollback_incomplete(seen) { ChangeState::Replaced } else { ChangeState::Released }
+        // A running promotion gives the commits its own result later.
+        let has_missed_verdict = seen.promotion().is_none() && is_rollback_incomplete(seen);
+        if has_missed_verdict { ChangeState::Replaced } else { ChangeState::Released }
     } else if seen.state.rejection(previous).is_some() || seen.before.is_reverted() || seen.is_stable(record) {
         ChangeState::RolledBack { version: previous.clone() }
     } else {
@@ -110,8 +111,7 @@ fn end_of_previous_version(seen: &FollowInput<'_>, record: &DeployRecord) -> Opt
 
 /// Whether the Deployment has returned to the version that a running promotion replaces.
 fn is_promotion_reverted(seen: &FollowInput<'_>, record: &DeployRecord) -> bool {
-    let Some(rollout) = &seen.state.active else { return false };
-    rollout.phase == Phase::Promoting && record.digest() == Some(&rollout.stable)
+    seen.promotion().is_some_and(|rollout| record.digest() == Some(&rollout.stable))
 }
 
 /// Whether the rolled-back version still serves, so that its revert has not been live.

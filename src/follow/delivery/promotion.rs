@@ -13,18 +13,20 @@ use crate::rollout::state::recorded::RolloutState;
 /// promotion, gives them its result.
 pub(super) fn track(seen: &FollowInput<'_>, delivery: &mut DeliveryRecord) {
     let unfinished = delivery.promotion.take();
-    if let Some(rollout) = seen.state.active.as_ref().filter(|rollout| rollout.phase == Phase::Promoting) {
-        let mut commits = &released(delivery) - &released(&seen.before.delivery);
-        commits.extend(unfinished.into_iter().flat_map(|promotion| promotion.commits));
-        if !commits.is_empty() {
-            delivery.promotion = Some(UnfinishedPromotion { version: rollout.candidate.digest.clone(), commits });
+    if let Some(rollout) = seen.promotion() {
+        let version = rollout.candidate.digest.clone();
+        let mut commits = unfinished.map(|promotion| promotion.commits).unwrap_or_default();
+        // Until the version is proven, a commit that becomes released belongs to the one before.
+        if seen.state.last_proven().is_some_and(|proven| proven.digest(seen.manifest.namespace()) == version) {
+            commits.extend(&released(delivery) - &released(&seen.before.delivery));
         }
+        delivery.promotion = (!commits.is_empty()).then_some(UnfinishedPromotion { version, commits });
     } else if let Some(UnfinishedPromotion { version, commits }) = unfinished {
         let result = result_of_promotion(seen.state, version);
-        let changes = delivery.log.iter_mut().chain(&mut delivery.other_commits);
-        for change in changes.filter(|change| change.state == ChangeState::Released && commits.contains(&change.commit))
-        {
-            change.state = result.clone();
+        for change in delivery.log.iter_mut().chain(&mut delivery.other_commits) {
+            if change.state == ChangeState::Released && commits.contains(&change.commit) {
+                change.state = result.clone();
+            }
         }
     }
 }

@@ -242,7 +242,11 @@ impl Controller {
                     // The tool may have fetched a commit before Serin.
                     next.now.push(Task::Fetch(source.options.name.clone()));
                 }
-                let update = if seen.is_new() { DeployUpdate::Settling } else { DeployUpdate::Nothing };
+                let update = if seen.is_new() {
+                    DeployUpdate::Settling { is_unproven: seen.is_unproven() }
+                } else {
+                    DeployUpdate::Nothing
+                };
                 Followed { manifest, refusal: None, update, next }
             }
             DeployState::Refused { why, record } => {

@@ -38,7 +38,10 @@ pub(crate) enum DeployUpdate {
     #[default]
     Nothing,
     /// The record and the spec stay for a moment, although the Deployment has another version.
-    Settling,
+    Settling {
+        /// Whether that version needs a rollout. After a revert, it does not.
+        is_unproven: bool,
+    },
     Record {
         record: Box<DeployRecord>,
         /// Whether a person has reverted the commit that rolled back the live version.

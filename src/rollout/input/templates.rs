@@ -27,7 +27,12 @@ impl<'a> AgentContext<'a> {
 
     /// Whether the other tool has just applied a version that the spec does not have yet.
     pub(crate) fn is_settling(&self) -> bool {
-        matches!(self.world.version_origin, VersionOrigin::Cluster(DeployUpdate::Settling))
+        matches!(self.world.version_origin, VersionOrigin::Cluster(DeployUpdate::Settling { .. }))
+    }
+
+    /// Whether the other tool has just deployed a version that needs a rollout.
+    pub(crate) fn is_unproven_settling(&self) -> bool {
+        matches!(self.world.version_origin, VersionOrigin::Cluster(DeployUpdate::Settling { is_unproven: true }))
     }
 
     /// Whether both the other tool's Deployment and stable were deleted, as with their Application.

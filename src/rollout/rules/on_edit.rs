@@ -178,7 +178,7 @@ pub(crate) fn prove_before_next_release(agent: &AgentContext<'_>, state: &mut Ro
         && has_promotion(agent.edited_object(), rollout);
     let mut deployments = agent.stable_deployment.iter().chain(&agent.candidate_deployment);
     let has_pod = deployments.any(|deployment| deployment.available_of(&rollout.candidate.digest) > 0);
-    if is_promoted && has_pod && agent.is_settling() && agent.is_synced() {
+    if is_promoted && has_pod && agent.is_unproven_settling() && agent.is_synced() {
         prove_complete(agent, state);
         state.mark_deployed_stable();
     }

@@ -222,7 +222,7 @@ fn update_from_commit(
             VersionOrigin::Cluster(DeployUpdate::Record { is_retried, .. }) => {
                 *is_retried && agent.state.active.is_none()
             }
-            VersionOrigin::Cluster(DeployUpdate::Nothing | DeployUpdate::Settling) => false,
+            VersionOrigin::Cluster(DeployUpdate::Nothing | DeployUpdate::Settling { .. }) => false,
             VersionOrigin::Git => removal.is_some_and(|commit| commit != synced),
         };
         if is_retried || is_added_again {

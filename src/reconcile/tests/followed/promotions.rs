@@ -5,6 +5,7 @@ use super::wording::view;
 use super::*;
 use crate::cli::exit::ExitStatus;
 use crate::ids::Weight;
+use crate::rollout::state::delivery::{ChangeState, TrackedChange};
 
 fn release_and_annotate(test: &mut AgentTest, old: &str, new: &str) -> CommitSha {
     let commit = test.set(old, new);
@@ -53,6 +54,23 @@ fn a_commit_that_was_live_does_not_wait_for_a_later_promotion() {
 }
 
 #[test]
+fn a_commit_of_stable_that_is_confirmed_during_a_promotion_by_hand_is_no_part_of_it() {
+    let mut test = with_deadline(4, STEPS);
+    let joined = view(&test).status.deploy_record().unwrap().changes.pushed.clone().unwrap();
+    test.add_pod_fault("bot:2.0.0", json!({"startsIn": 20}));
+    // Without the annotation, Serin cannot tell which of two commits has made the version.
+    test.set("brief", "vague");
+    let promoted = test.release("1.0.0", "2.0.0", 30);
+    test.steer("promote", "/status/active/id");
+    test.seconds_until(|test| test.pods_of("agent-stable").contains("2.0.0"));
+    test.patch(Kind::DEPLOYMENT, &json!({"metadata": {"annotations": {REVISION_ANNOTATION: promoted}}}));
+    test.set("vague", "brief");
+    release_and_annotate(&mut test, "2.0.0", "1.0.0");
+    let log = view(&test).status.deploy_record().unwrap().change_log();
+    assert!(log.contains(&TrackedChange { commit: joined, state: ChangeState::Released }), "{log:?}");
+}
+
+#[test]
 fn a_promotion_that_is_reverted_after_the_next_release_fails_its_commits() {
     let (mut test, commits) = with_queued_release(false);
     test.set("vague", "brief");
@@ -70,6 +88,24 @@ fn the_commit_of_a_stuck_promotion_is_replaced_by_the_next_release() {
     test.seconds_until(|test| test.message().starts_with("step"));
     test.run_for(5);
     test.assert_git_wait(&stuck, Some(ExitStatus::Replaced), "replaced");
+}
+
+#[test]
+fn the_pods_of_a_reverted_promotion_do_not_cost_the_next_promotion_its_verdict() {
+    let mut test = with_deadline(4, STEPS);
+    test.release("1.0.0", "2.0.0", 600);
+    test.add_pod_fault("bot:1.0.0", json!({"startsIn": 400}));
+    test.add_pod_fault("bot:3.0.0", json!({"startsIn": 20}));
+    test.release("2.0.0", "1.0.0", 10);
+    let fix = test.release("1.0.0", "3.0.0", 30);
+    test.seconds_until(|test| test.message().starts_with("step"));
+    test.steer("promote", "/status/active/id");
+    test.seconds_until(|test| test.pods_of("agent-stable").contains("3.0.0"));
+    test.release("3.0.0", "4.0.0", 10);
+    test.assert_git_wait(&fix, None, "waiting for its promotion to end");
+    test.seconds_until(|test| test.message().starts_with("step"));
+    test.run_for(5);
+    test.assert_git_wait(&fix, Some(ExitStatus::Ok), "was live");
 }
 
 #[test]
@@ -128,6 +164,18 @@ fn a_revert_undoes_a_promotion_by_hand() {
     let mut test = with_promotion_by_hand();
     test.release("2.0.0", "1.0.0", 10);
     assert!(test.pods_of("agent-stable").contains("1.0.0"), "{}", test.message());
+}
+
+#[test]
+fn a_revert_does_not_prove_a_promotion_by_hand() {
+    let mut test = with_promotion_by_hand();
+    let proven = |test: &AgentTest| test.live(Kind::AGENT_ROLLOUT, "agent").unwrap().at("/status/proven").cloned();
+    let before = proven(&test);
+    test.set("2.0.0", "1.0.0");
+    test.deploy();
+    test.run_looking(2, |test| assert!(test.message().starts_with("promoting"), "{}", test.message()));
+    test.run_looking(10, |test| assert_eq!(proven(test), before));
+    assert!(test.message().contains("promotion was reverted"), "{}", test.message());
 }
 
 #[test]
