@@ -35,9 +35,11 @@ impl AgentStatus {
 
     /// An `outcome` in a list for people.
     pub(crate) fn outcome_word(&self, outcome: &RolloutOutcome, reason: Option<&str>) -> String {
+        // After a replaced promotion, stable keeps the version, so nothing was rolled back.
+        let is_superseded = self.deploy_record().is_some() && reason == Some(&RollbackReason::Superseded.to_string());
         if self.has_only_rejected(reason) {
             self.mode().words().rejected.to_owned()
-        } else if self.was_replaced_in_place(reason) && *outcome == RolloutOutcome::RolledBack {
+        } else if (is_superseded || self.was_replaced_in_place(reason)) && *outcome == RolloutOutcome::RolledBack {
             "replaced".to_owned()
         } else {
             outcome.to_string()

@@ -68,7 +68,7 @@ impl AgentTest {
         self.live(Kind::DEPLOYMENT, name).and_then(|it| it.integer("/status/availableReplicas")).unwrap_or(0)
     }
 
-    fn last_commit(&self) -> String {
+    pub(super) fn last_commit(&self) -> String {
         self.repository.log(&self.branch).remove(0).message.split_whitespace().collect::<Vec<_>>().join(" ")
     }
 }

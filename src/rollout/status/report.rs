@@ -69,7 +69,8 @@ impl RolloutReport {
             (Some(_), Some(ready)) => (Weight::FULL, Weight::from_pods(ready.updated, ready.outdated)),
             (Some(rollout), None) if state.pods.inherited.is_some() => {
                 // The canary Deployment also has pods that do not run the candidate.
-                let own = candidate.map_or(0, |canary| canary.available_of(&rollout.candidate.digest));
+                let reached = candidate.filter(|_| routed != Some(Weight::ZERO));
+                let own = reached.map_or(0, |canary| canary.available_of(&rollout.candidate.digest));
                 let all: u32 = deployments.iter().flatten().map(|deployment| deployment.available).sum();
                 (rollout.desired_weight(pods).unwrap_or_default(), Weight::from_pods(own, all - own))
             }

@@ -91,6 +91,25 @@ fn the_commit_of_a_stuck_promotion_is_replaced_by_the_next_release() {
 }
 
 #[test]
+fn a_stuck_promotion_is_listed_as_replaced_because_stable_keeps_its_version() {
+    let mut test = without_stable_pods(STEPS);
+    test.release("2.0.0", "3.0.0", 0);
+    test.seconds_until(|test| test.message().starts_with("step"));
+    let status = view(&test).status;
+    let last = status.last_outcome.as_ref().unwrap();
+    assert_eq!(status.outcome_word(&last.outcome, last.reason.as_deref()), "replaced");
+}
+
+#[test]
+fn a_gated_candidate_beside_the_pods_of_a_stuck_promotion_has_no_weight() {
+    let mut test = without_stable_pods(STEPS);
+    test.release("brief", "rude", 200);
+    let revert = test.last_commit();
+    let step = revert.lines().find(|line| line.contains("setWeight 0"));
+    assert!(step.is_some_and(|step| step.contains(" 0% delivered")), "{revert}");
+}
+
+#[test]
 fn the_pods_of_a_reverted_promotion_do_not_cost_the_next_promotion_its_verdict() {
     let mut test = with_deadline(4, STEPS);
     test.release("1.0.0", "2.0.0", 600);
