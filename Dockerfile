@@ -1,4 +1,4 @@
-# docker build --tag registry.example.com/serin:0.7.0 .
+# docker build --tag registry.example.com/serin:0.8.0 .
 # The base images have full names, because buildah has no default registry.
 FROM docker.io/library/rust:1.100-trixie AS build
 WORKDIR /src

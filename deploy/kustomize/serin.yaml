@@ -455,7 +455,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: serin
-          image: serin:0.7.0
+          image: serin:0.8.0
           args: [run]
           # Variables, so that `kubectl exec ... -- serin doctor` has the same settings.
           env:

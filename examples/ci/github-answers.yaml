@@ -12,7 +12,7 @@ jobs:
     if: github.event.pull_request.head.repo.full_name == github.repository # not for forks
     runs-on: ubuntu-latest
     container:
-      image: registry.example.com/serin:0.7.0 # it also has Helm and kustomize
+      image: registry.example.com/serin:0.8.0 # it also has Helm and kustomize
       options: --user root # GitHub's checkout cannot write as another user
     steps:
       - uses: actions/checkout@v5

@@ -8,7 +8,7 @@ jobs:
   wait:
     runs-on: ubuntu-latest
     container:
-      image: registry.example.com/serin:0.7.0 # the image that your cluster runs
+      image: registry.example.com/serin:0.8.0 # the image that your cluster runs
       options: --user root # GitHub's checkout cannot write as another user
     steps:
       - uses: actions/checkout@v5

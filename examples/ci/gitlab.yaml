@@ -3,7 +3,7 @@
 # docs/guides/ci-pipelines.md shows.
 preview:
   image:
-    name: registry.example.com/serin:0.7.0 # the image that your cluster runs
+    name: registry.example.com/serin:0.8.0 # the image that your cluster runs
     entrypoint: [""]
   rules:
     - if: $CI_PIPELINE_SOURCE == "merge_request_event"

@@ -16,7 +16,7 @@ spec:
           securityContext: { runAsNonRoot: true, seccompProfile: { type: RuntimeDefault } }
           containers:
             - name: eval
-              image: registry.example.com/serin:0.7.0 # your image of Serin
+              image: registry.example.com/serin:0.8.0 # your image of Serin
               workingDir: /tests
               args: [eval, smoke.yaml, "--url=http://assistant:8080"]
               # For SERIN_AGENT_TOKEN and SERIN_JUDGE_API_KEY.

@@ -19,7 +19,7 @@ spec:
       securityContext: { runAsNonRoot: true, seccompProfile: { type: RuntimeDefault } }
       containers:
         - name: wait
-          image: registry.example.com/serin:0.7.0 # your image of Serin
+          image: registry.example.com/serin:0.8.0 # your image of Serin
           args: [wait, shop/assistant, --in-cluster, --timeout=1h]
           resources: { requests: { cpu: 10m, memory: 32Mi } }
           securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }
