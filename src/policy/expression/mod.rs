@@ -1,7 +1,26 @@
 //! Expressions of the Common Expression Language (CEL), with the functions of Kubernetes.
 //!
-//! The library `cel` parses them, and this module evaluates them. A policy may be hostile, and the
-//! interpreter of the library has no limits: each step here has a cost, as in the API server.
+//! The `cel` crate parses expressions, and this module evaluates them. Anyone who can push can
+//! write a policy, so each step has a cost, as in the API server.
+//!
+//! # Why Serin does not use the interpreter of `cel`
+//!
+//! As of `cel` 0.16, the interpreter has these problems:
+//!
+//! * It limits iterations and time, but not memory. It copies each value that it puts into a list
+//!   or an optional. For a string of 1 MB and 10,000 numbers, `numbers.map(n, text)` needs 10 GB.
+//!   A single call of `text.replace('', text)` needs even more.
+//! * Charging for those copies stops ordinary policies. For a ConfigMap with 1,000 keys,
+//!   `object.data.all(k, object.?data[k].orValue('') != '')` copies the whole map for each key.
+//! * Some results differ from those of the API server. `has(oldObject.metadata)` fails if
+//!   `oldObject` is null, and `optional.of(1).orValue(object.missing)` fails on the unused default.
+//! * It has no unknown values, which Serin needs for fields that only the API server knows. `==`
+//!   cannot report that an operand is unknown, and `||` keeps only the last of two errors. An
+//!   unknown result could thus deny an object that the API server accepts.
+//!
+//! Field selection, operators and loops are built in, and have no hook for their cost. Rewriting
+//! them into calls of registered functions would keep most of this module, and add a conversion
+//! of values.
 
 mod budget;
 mod conversion;
