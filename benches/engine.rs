@@ -18,7 +18,8 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::{Map, Value, json};
 use serin::cluster::simulated::managed_fields;
 use serin::object::{Apply, Kind, Object, ObjectKey, Part};
-use serin::rollout::{AgentOrigin, Fact, World, Write, evaluate};
+use serin::rollout::facts::Fact;
+use serin::rollout::{AgentOrigin, World, Write, evaluate};
 use serin::workload::WorkloadSettings;
 
 /// More passes than a rollout needs.
@@ -103,10 +104,8 @@ impl Model {
             },
         });
         let agent = Arc::new(Object::from_value(agent).expect("an object"));
-        let world = World {
-            packs: ["1.0.0", "2.0.0"].into_iter().map(pack).collect(),
-            ..World::new(agent, AgentOrigin::ByHand, Arc::new(WorkloadSettings::default()))
-        };
+        let mut world = World::new(agent, AgentOrigin::ByHand, Arc::new(WorkloadSettings::default()));
+        world.references.packs = ["1.0.0", "2.0.0"].into_iter().map(pack).collect();
         let mut model = Self {
             world,
             now: "2026-01-01T00:00:00Z".parse().expect("a time"),

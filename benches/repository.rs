@@ -19,14 +19,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common::{Goal, Table, now, option};
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 use serin::git::mirror::{Mirror, MirrorSettings};
 use serin::git::{
     Access, Author, NetworkLimits, NewCommit, Publication, PublishOutcome, RepoAddress, Repository, Revision,
 };
-use serin::ids::{BranchName, SourceName, TreePath};
-use serin::manifest::{Rules, Schemas};
-use serin::reconcile::source::{Source, SourceOptions};
+use serin::ids::{BranchName, TreePath};
+use serin::reconcile::sources::Source;
+use serin::settings::SourceOptions;
 
 fn main() {
     let (files, applications) = (option("files", 100_000), option("applications", 1_000));
@@ -46,13 +46,13 @@ fn main() {
         })
         .expect("a mirror"),
     );
-    let source = Source::new(options(), Arc::clone(&mirror), Arc::new(schemas()));
+    let source = Source::new(options(), Arc::clone(&mirror));
     let load = || {
         runtime.block_on(async {
             let (started, commit) = (now(), mirror.fetch().await.expect("a fetch"));
             let (fetched, started) = (started.elapsed(), now());
             let loaded = source.load(&commit).await.expect("files");
-            assert!(loaded.desired.is_clean(), "{:?}", loaded.desired.diagnostics.first());
+            assert_eq!(loaded.desired.diagnostics.iter().find(|found| found.is_error()), None);
             assert_eq!(loaded.desired.objects.len() as u64, 3 * applications);
             (fetched, started.elapsed())
         })
@@ -90,25 +90,7 @@ fn main() {
 }
 
 fn options() -> SourceOptions {
-    SourceOptions {
-        max_prune_percent: 50,
-        name: SourceName::new("main"),
-        root: TreePath::new(""),
-        branch: Some(BranchName::new("main")),
-        author: Author { name: "Serin".to_owned(), email: "serin@example.com".to_owned() },
-        annotates_outcomes: false,
-        requires_signatures: false,
-        rules: Rules::default(),
-        policies: Arc::default(),
-        tenant: None,
-        adopt_from: Vec::new(),
-        poll_interval: SignedDuration::from_mins(5),
-        status: None,
-    }
-}
-
-fn schemas() -> Schemas {
-    Schemas::embedded()
+    SourceOptions::unrestricted("main", "")
 }
 
 /// Makes a commit for each of the first `agents`, like decisions, and pushes all together.

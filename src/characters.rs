@@ -12,7 +12,7 @@ const GREEK: (&str, &str) = ("ΑΒΕΖΗΙΚΜΝΟΡΤΥΧον", "ABEZHIKMNOPTYX
 
 /// A character that is not what it seems to be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct LookAlike {
+pub struct LookAlike {
     character: char,
     name: &'static str,
     /// The ASCII character that it looks like. `None`: it is invisible.
@@ -21,7 +21,7 @@ pub(crate) struct LookAlike {
 
 impl LookAlike {
     /// `None`: the character is what it seems to be.
-    pub(crate) fn of(character: char) -> Option<Self> {
+    pub fn of(character: char) -> Option<Self> {
         let letter = |(letters, latin): (&str, &str)| {
             letters.chars().zip(latin.chars()).find_map(|(letter, latin)| (letter == character).then_some(latin))
         };
@@ -52,17 +52,17 @@ impl LookAlike {
     }
 
     /// Whether it looks like a space.
-    pub(crate) fn is_space(self) -> bool {
+    pub fn is_space(self) -> bool {
         self.plain == Some(' ')
     }
 
     /// Whether it looks like a space, or is invisible.
-    pub(crate) fn is_blank(self) -> bool {
+    pub fn is_blank(self) -> bool {
         self.plain.is_none() || self.is_space()
     }
 
     /// What to do about it.
-    pub(crate) fn hint(self) -> String {
+    pub fn hint(self) -> String {
         match self.plain {
             None => "delete this invisible character".to_owned(),
             Some(' ') => "replace it with an ordinary space".to_owned(),
@@ -79,18 +79,18 @@ impl fmt::Display for LookAlike {
 }
 
 /// The character that `c` seems to be. `None`: it is invisible.
-pub(crate) fn plain_char(c: char) -> Option<char> {
+pub fn plain_char(c: char) -> Option<char> {
     LookAlike::of(c).map_or(Some(c), |found| found.plain)
 }
 
 /// The text that `text` seems to be.
-pub(crate) fn plain(text: &str) -> Cow<'_, str> {
+pub fn plain(text: &str) -> Cow<'_, str> {
     if text.is_ascii() { Cow::Borrowed(text) } else { text.chars().filter_map(plain_char).collect() }
 }
 
 /// Writes invisible characters and unusual spaces as in `5<U+202F>days`. Joiners, direction marks
 /// and wide spaces are normal in other scripts and in emoji, so they show only between ASCII words.
-pub(crate) fn with_visible_blanks(text: &str) -> String {
+pub fn with_visible_blanks(text: &str) -> String {
     let characters = Vec::from_iter(text.chars());
     let is_word = |index: Option<usize>| characters.get(index?).map(char::is_ascii_alphanumeric);
     let shown = |(index, character): (usize, &char)| {

@@ -6,7 +6,7 @@ use std::{fmt, io};
 
 /// The encoding of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Encoding {
+pub enum Encoding {
     Utf8,
     Utf16Le,
     Utf16Be,
@@ -14,7 +14,7 @@ pub(crate) enum Encoding {
 
 impl Encoding {
     /// The encoding that the first bytes of a file announce.
-    pub(crate) fn of(bytes: &[u8]) -> Self {
+    pub fn of(bytes: &[u8]) -> Self {
         match bytes {
             // UTF-32 begins like UTF-16. As UTF-8, it is an error.
             [0xff, 0xfe, 0, 0, ..] => Self::Utf8,
@@ -25,7 +25,7 @@ impl Encoding {
     }
 
     /// The file that [`decode`] reads as `text`.
-    pub(crate) fn encode(self, text: &str) -> Vec<u8> {
+    pub fn encode(self, text: &str) -> Vec<u8> {
         let units = "\u{feff}".encode_utf16().chain(text.encode_utf16());
         match self {
             Self::Utf8 => text.as_bytes().to_vec(),
@@ -44,17 +44,17 @@ impl fmt::Display for Encoding {
 /// A file with bytes that are not valid in its encoding.
 #[derive(Debug, thiserror::Error)]
 #[error("the file is not valid {encoding}")]
-pub(crate) struct InvalidEncoding {
+pub struct InvalidEncoding {
     encoding: Encoding,
     /// The text before the first such byte.
-    pub(crate) before: String,
+    pub before: String,
 }
 
 /// The text of a file. A byte order mark of UTF-8 stays in it, so that an edit keeps the mark.
 ///
 /// # Errors
 /// If the file is not valid in its encoding.
-pub(crate) fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, InvalidEncoding> {
+pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, InvalidEncoding> {
     let encoding = Encoding::of(bytes);
     if encoding == Encoding::Utf8 {
         return std::str::from_utf8(bytes).map(Cow::Borrowed).map_err(|error| InvalidEncoding {
@@ -71,7 +71,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, InvalidEncoding> {
 }
 
 /// As [`decode`], with replacement characters for invalid bytes.
-pub(crate) fn decode_lossy(bytes: &[u8]) -> Cow<'_, str> {
+pub fn decode_lossy(bytes: &[u8]) -> Cow<'_, str> {
     if Encoding::of(bytes) == Encoding::Utf8 {
         return String::from_utf8_lossy(bytes);
     }
@@ -82,7 +82,7 @@ pub(crate) fn decode_lossy(bytes: &[u8]) -> Cow<'_, str> {
 ///
 /// # Errors
 /// If the file was not read, or is not valid in its encoding.
-pub(crate) fn text_of(read: io::Result<Vec<u8>>) -> io::Result<String> {
+pub fn text_of(read: io::Result<Vec<u8>>) -> io::Result<String> {
     let bytes = read?;
     let text = decode(&bytes).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
     Ok(text.trim_start_matches('\u{feff}').to_owned())

@@ -12,26 +12,26 @@ use rustls::ClientConfig;
 use crate::clock::{Clock as _, SystemClock};
 use crate::tls;
 
-pub(crate) const AGENT: &str = concat!("serin/", env!("CARGO_PKG_VERSION"));
+pub const AGENT: &str = concat!("serin/", env!("CARGO_PKG_VERSION"));
 
 const MAX_REDIRECTS: usize = 10;
 
 /// The longest wait that a server can ask for.
-pub(crate) const MAX_RETRY_AFTER: Duration = Duration::from_secs(3600);
+pub const MAX_RETRY_AFTER: Duration = Duration::from_secs(3600);
 
 /// A client with these settings for TLS, which follows redirects within one server.
-pub(crate) fn builder(mut tls: ClientConfig) -> ClientBuilder {
+pub fn builder(mut tls: ClientConfig) -> ClientBuilder {
     tls.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     Client::builder().user_agent(AGENT).tls_backend_preconfigured(tls).redirect(Policy::custom(redirect_within_server))
 }
 
 /// A client for the server of `url`. It also trusts the `authorities` in PEM.
-pub(crate) fn builder_for(url: &Url, authorities: Option<&[u8]>) -> Result<ClientBuilder, String> {
+pub fn builder_for(url: &Url, authorities: Option<&[u8]>) -> Result<ClientBuilder, String> {
     Ok(builder(if url.scheme() == "http" { tls::config_without_authorities()? } else { tls::config(authorities)? }))
 }
 
 /// Reads a body to its end, or until it has more than `limit` bytes.
-pub(crate) async fn read_body(mut response: Response, limit: usize) -> reqwest::Result<Vec<u8>> {
+pub async fn read_body(mut response: Response, limit: usize) -> reqwest::Result<Vec<u8>> {
     let mut body = Vec::new();
     while body.len() <= limit
         && let Some(part) = response.chunk().await?
@@ -44,17 +44,17 @@ pub(crate) async fn read_body(mut response: Response, limit: usize) -> reqwest::
 /// Converts a user's text to a header value. Returns `None` if it has an invalid control character.
 ///
 /// Use this instead of `HeaderValue::from_str` or `try_from`, which reject non-ASCII text.
-pub(crate) fn header_value(text: &str) -> Option<HeaderValue> {
+pub fn header_value(text: &str) -> Option<HeaderValue> {
     HeaderValue::from_bytes(text.as_bytes()).ok()
 }
 
 /// The number in a header.
-pub(crate) fn number(headers: &HeaderMap, name: &str) -> Option<u64> {
+pub fn number(headers: &HeaderMap, name: &str) -> Option<u64> {
     headers.get(name)?.to_str().ok()?.trim().parse().ok()
 }
 
 /// The wait that a server asks for: by `Retry-After`, or else `seconds`.
-pub(crate) fn retry_after(headers: &HeaderMap, seconds: Option<u64>) -> Option<Duration> {
+pub fn retry_after(headers: &HeaderMap, seconds: Option<u64>) -> Option<Duration> {
     let until_date = || {
         let date = jiff::fmt::rfc2822::parse(headers.get(RETRY_AFTER)?.to_str().ok()?).ok()?;
         Some(u64::try_from(date.timestamp().duration_since(SystemClock.now()).as_secs() + 1).unwrap_or_default())
@@ -71,7 +71,7 @@ fn redirect_within_server(attempt: Attempt<'_>) -> Action {
 }
 
 /// Other servers get no request: the settings or a template must say who is asked.
-pub(crate) fn check_redirect(visited: &[Url], target: &Url) -> Result<(), String> {
+pub fn check_redirect(visited: &[Url], target: &Url) -> Result<(), String> {
     let server = target.origin();
     if visited.iter().any(|url| url.origin() != server) {
         return Err(format!("redirected to another server, {}", server.ascii_serialization()));
@@ -84,7 +84,7 @@ pub(crate) fn check_redirect(visited: &[Url], target: &Url) -> Result<(), String
 
 /// The innermost error. The others only say that a request failed, and have its URL. `setting` is
 /// where to add a certificate authority.
-pub(crate) fn cause(error: &reqwest::Error, setting: &str) -> String {
+pub fn cause(error: &reqwest::Error, setting: &str) -> String {
     let cause = root_cause(error);
     let host = error.url().and_then(Url::host_str).unwrap_or("this host");
     let fault = cause.downcast_ref().and_then(|error| tls::certificate_fault(error, host, setting));
@@ -93,7 +93,7 @@ pub(crate) fn cause(error: &reqwest::Error, setting: &str) -> String {
 }
 
 /// Whether nothing listens on the port of a request.
-pub(crate) fn is_refused(error: &reqwest::Error) -> bool {
+pub fn is_refused(error: &reqwest::Error) -> bool {
     root_cause(error).downcast_ref::<io::Error>().is_some_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
 }
 

@@ -86,17 +86,17 @@ text_id!(
 
 impl RolloutId {
     /// The id of the rollout of `candidate` that is the `number`th of its agent.
-    pub(crate) fn of(started_at: jiff::Timestamp, candidate: &Digest, number: u64) -> Self {
+    pub fn of(started_at: jiff::Timestamp, candidate: &Digest, number: u64) -> Self {
         Self::new(format!("{}-{}-{number}", started_at.strftime("%Y%m%dt%H%M%S"), candidate.start()))
     }
 
     /// When the rollout started, to the second.
-    pub(crate) fn started_at(&self) -> Option<jiff::Timestamp> {
+    pub fn started_at(&self) -> Option<jiff::Timestamp> {
         format!("{}Z", self.as_str().split('-').next()?).parse().ok()
     }
 
     /// Whether the id shows that the rollout is of another version than `candidate`.
-    pub(crate) fn is_of_other_than(&self, candidate: &Digest) -> bool {
+    pub fn is_of_other_than(&self, candidate: &Digest) -> bool {
         matches!(self.as_str().split('-').collect::<Vec<_>>()[..], [_, digest, _] if digest != candidate.start())
     }
 }
@@ -109,7 +109,7 @@ impl Digest {
 
 impl TreePath {
     /// A path as people write it, without its empty parts and dots.
-    pub(crate) fn normal(text: &str) -> Self {
+    pub fn normal(text: &str) -> Self {
         Self::new(Vec::from_iter(text.split('/').filter(|part| !["", "."].contains(part))).join("/"))
     }
 

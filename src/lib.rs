@@ -131,10 +131,6 @@
 //! | [`simulation`] | runs [`reconcile`] with a simulated cluster, repository and clock |
 //! | [`cli`] | the commands |
 //!
-//! `released` has the public items of earlier releases whose successors have grown or moved. Other
-//! modules only re-export them. A successor is private and has the same name, and `released` needs
-//! no change when a source, the state or the command line grows.
-//!
 //! # Where to look
 //!
 //! The header of each module answers the questions about its own files.
@@ -234,17 +230,17 @@ pub mod manifest;
 pub mod apply;
 pub mod workload;
 pub mod decision;
-mod render;
-mod blame;
+pub mod render;
+pub mod blame;
 pub mod rollout;
-mod follow;
+pub mod follow;
 pub mod git_host;
 pub mod notification;
 pub mod report;
 pub mod status_branch;
-mod status_reader;
+pub mod status_reader;
 pub mod measure;
-mod detection;
+pub mod detection;
 
 pub mod cluster;
 pub mod policy;
@@ -252,18 +248,10 @@ pub mod settings;
 pub mod telemetry;
 pub mod web;
 pub mod ui;
-mod setup;
+pub mod setup;
 pub mod reconcile;
 pub mod simulation;
 pub mod cli;
-
-mod released;
-
-/// A released name of `render`. It has no public items.
-pub mod build {}
-
-/// A released name of `render`. It has no public items.
-pub mod kustomize {}
 
 // Unit tests include files of the integration tests, which use this name.
 #[cfg(test)]

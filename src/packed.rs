@@ -91,7 +91,7 @@ impl fmt::Debug for PackedObject {
 
 /// Compresses objects of one kind, and chooses the dictionary.
 #[derive(Debug, Default)]
-pub(crate) struct ObjectPacker {
+pub struct ObjectPacker {
     dictionary: Arc<[u8]>,
     /// Number of objects that were compressed with this dictionary.
     uses: usize,
@@ -102,7 +102,7 @@ pub(crate) struct ObjectPacker {
 impl ObjectPacker {
     /// Compresses an object. If the dictionary does not fit, the object becomes the next
     /// dictionary. Each dictionary takes memory, so the least number of uses doubles.
-    pub(crate) fn pack(&mut self, object: &Arc<Object>) -> PackedObject {
+    pub fn pack(&mut self, object: &Arc<Object>) -> PackedObject {
         let packed = PackedObject::with_dictionary(object, &self.dictionary);
         self.uses += 1;
         if packed.bytes.len() * MIN_COMPRESSION > packed.text_length && self.uses > self.min_uses {
@@ -117,15 +117,15 @@ impl ObjectPacker {
 
 /// Any value that is rarely read, as compressed JSON.
 #[derive(PartialEq, Eq)]
-pub(crate) struct PackedValue<T>(Box<[u8]>, PhantomData<T>);
+pub struct PackedValue<T>(Box<[u8]>, PhantomData<T>);
 
 impl<T: Serialize + DeserializeOwned> PackedValue<T> {
-    pub(crate) fn new(value: &T) -> Self {
+    pub fn new(value: &T) -> Self {
         let text = serde_json::to_vec(value).expect("only maps with string keys");
         Self(lz4_flex::block::compress_prepend_size(&text).into(), PhantomData)
     }
 
-    pub(crate) fn unpack(&self) -> T {
+    pub fn unpack(&self) -> T {
         let text = lz4_flex::block::decompress_size_prepended(&self.0).expect("it was compressed here");
         serde_json::from_slice(&text).expect("it was packed from this type")
     }

@@ -5,19 +5,19 @@ use strsim::osa_distance;
 use crate::characters::plain;
 
 /// The name in `known` that `name` was most likely meant to be, as a question to the user.
-pub(crate) fn did_you_mean<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -> Option<String> {
+pub fn did_you_mean<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -> Option<String> {
     nearest(name, known).map(suggestion)
 }
 
 const SUGGESTION: &str = "did you mean";
 
 /// The hint that proposes `meant`.
-pub(crate) fn suggestion(meant: &str) -> String {
+pub fn suggestion(meant: &str) -> String {
     format!("{SUGGESTION} `{meant}`?")
 }
 
 /// Whether a hint is a [`suggestion`]. The released types have no other place for this fact.
-pub(crate) fn is_suggestion(hint: &str) -> bool {
+pub fn is_suggestion(hint: &str) -> bool {
     hint.starts_with(SUGGESTION)
 }
 
@@ -25,7 +25,7 @@ pub(crate) fn is_suggestion(hint: &str) -> bool {
 ///
 /// Upper case, `-`, `_` and look-alike characters do not count. Otherwise two typing errors are
 /// allowed, and one in names of up to five letters.
-pub(crate) fn nearest<'a>(written: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
+pub fn nearest<'a>(written: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let name = &*plain(written);
     let limit = if name.chars().count() < 6 { 1 } else { 2 };
     let distance = |other| if letters(name) == letters(other) { 0 } else { osa_distance(name, other) };

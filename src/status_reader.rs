@@ -12,13 +12,13 @@ use crate::report::applied::SourceRecord;
 use crate::status_branch::{CLUSTER, DEFAULT_PREFIX, SOURCES, parse};
 
 /// Serin writes no larger files, but anybody with access to the branch can. They are not read.
-pub(crate) const MAX_FILE_BYTES: u64 = 4 << 20;
+pub const MAX_FILE_BYTES: u64 = 4 << 20;
 
 /// A document, or why its file is invalid. A later version of Serin may have written it.
-pub(crate) type StatusDocument<T> = Result<T, String>;
+pub type StatusDocument<T> = Result<T, String>;
 
 /// The documents with these ids, in the same order.
-pub(crate) async fn read_blobs<T: DeserializeOwned>(
+pub async fn read_blobs<T: DeserializeOwned>(
     repository: &dyn Repository,
     blobs: &[BlobId],
 ) -> Result<Vec<StatusDocument<T>>, RepositoryError> {
@@ -27,7 +27,7 @@ pub(crate) async fn read_blobs<T: DeserializeOwned>(
 }
 
 /// The document with this id.
-pub(crate) async fn read_blob<T: DeserializeOwned>(
+pub async fn read_blob<T: DeserializeOwned>(
     repository: &dyn Repository,
     blob: &BlobId,
 ) -> Result<StatusDocument<T>, RepositoryError> {
@@ -36,7 +36,7 @@ pub(crate) async fn read_blob<T: DeserializeOwned>(
 }
 
 /// The document in a file at a commit. `None`: it is missing or invalid.
-pub(crate) async fn read_file<T: DeserializeOwned>(
+pub async fn read_file<T: DeserializeOwned>(
     repository: &dyn Repository,
     commit: &CommitSha,
     path: &TreePath,
@@ -46,7 +46,7 @@ pub(crate) async fn read_file<T: DeserializeOwned>(
 }
 
 /// The record of the cluster at a commit. `None`: it is missing or invalid.
-pub(crate) async fn read_cluster(
+pub async fn read_cluster(
     repository: &dyn Repository,
     commit: &CommitSha,
 ) -> Result<Option<ClusterRecord>, RepositoryError> {
@@ -54,7 +54,7 @@ pub(crate) async fn read_cluster(
 }
 
 /// The valid records on all status branches with the default prefix.
-pub(crate) async fn read_clusters(repository: &dyn Repository) -> Result<Vec<ClusterRecord>, RepositoryError> {
+pub async fn read_clusters(repository: &dyn Repository) -> Result<Vec<ClusterRecord>, RepositoryError> {
     let mut records = Vec::new();
     for branch in repository.list_branches(DEFAULT_PREFIX).await? {
         let Some(tip) = repository.fetch_branch(&branch).await? else { continue };
@@ -64,7 +64,7 @@ pub(crate) async fn read_clusters(repository: &dyn Repository) -> Result<Vec<Clu
 }
 
 /// The valid records of the sources in a snapshot, in the order of their files.
-pub(crate) async fn read_sources(
+pub async fn read_sources(
     repository: &dyn Repository,
     snapshot: &Snapshot,
 ) -> Result<Vec<(SourceName, SourceRecord)>, RepositoryError> {

@@ -7,20 +7,20 @@ use regex::{Captures, Regex};
 
 /// Replaces control characters. A text from a repository or server could otherwise control the
 /// terminal, look like several lines of a log, or show its characters in another order.
-pub(crate) fn without_controls(text: &str) -> String {
+pub fn without_controls(text: &str) -> String {
     let is_direction = |c: char| matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
     text.replace(|c: char| c.is_control() || is_direction(c), "\u{fffd}")
 }
 
 /// Replaces white space and control characters by single spaces.
-pub(crate) fn one_line(text: &str) -> String {
+pub fn one_line(text: &str) -> String {
     let is_break = |c: char| c.is_whitespace() || c.is_control();
     text.split(is_break).filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ")
 }
 
 /// Cuts a text that is longer than `width` characters, if possible between words. The cut ends with
 /// `…`.
-pub(crate) fn shorten(text: &str, width: usize) -> String {
+pub fn shorten(text: &str, width: usize) -> String {
     if text.chars().count() <= width {
         return text.to_owned();
     }
@@ -32,7 +32,7 @@ pub(crate) fn shorten(text: &str, width: usize) -> String {
 
 /// Whether two errors differ only in numbers and ids, such as a port or the name of a pod. A status
 /// keeps the first one, because each change costs writes.
-pub(crate) fn has_same_words(one: &str, other: &str) -> bool {
+pub fn has_same_words(one: &str, other: &str) -> bool {
     // The names of metrics and fields end with a colon.
     let is_name = |word: &str| word.strip_suffix(':').is_some_and(|name| !name.contains(':'));
     let is_word = |word: &&str| is_name(word) || !word.contains(|c: char| c.is_ascii_digit());
@@ -41,7 +41,7 @@ pub(crate) fn has_same_words(one: &str, other: &str) -> bool {
 
 /// One line in which git hosts and chats find no name to call, no issue, no address and no
 /// `[skip ci]`. A space without a width follows each character that would begin one.
-pub(crate) fn inert(text: &str) -> String {
+pub fn inert(text: &str) -> String {
     let mut result = String::new();
     for c in one_line(text).replace("://", ":\u{200b}//").replace("www.", "www\u{200b}.").chars() {
         // The digest of an image follows its name.
@@ -54,7 +54,7 @@ pub(crate) fn inert(text: &str) -> String {
 
 /// Breaks up `[skip ci]` and its variants. In a commit message, they would keep a pipeline from
 /// deploying the commit.
-pub(crate) fn without_ci_directives(text: &str) -> String {
+pub fn without_ci_directives(text: &str) -> String {
     static DIRECTIVE: LazyLock<Regex> = LazyLock::new(|| {
         Regex::new(r"(?i-u)\[[a-z _-]*(skip|no[ _-]ci)[a-z _-]*\]|\*\*\*NO_CI").expect("a valid pattern")
     });
@@ -69,32 +69,32 @@ fn fence(text: &str, least: usize) -> String {
 }
 
 /// A text as code in a cell of a Markdown table, where no host finds mentions, links or HTML.
-pub(crate) fn code_cell(text: &str) -> String {
+pub fn code_cell(text: &str) -> String {
     // Hosts disagree about an escaped bar in code.
     let text = without_controls(&one_line(text)).replace('|', "\u{2223}");
     format!("{0} {text} {0}", fence(&text, 1))
 }
 
 /// Lines as a block of code in Markdown.
-pub(crate) fn code_block(text: &str) -> String {
+pub fn code_block(text: &str) -> String {
     let lines: Vec<String> = text.trim_end().lines().map(without_controls).collect();
     format!("{0}text\n{1}\n{0}", fence(text, 3), lines.join("\n"))
 }
 
 /// `1 pod`, `2 pods`.
-pub(crate) fn counted(number: impl Display, noun: &str) -> String {
+pub fn counted(number: impl Display, noun: &str) -> String {
     let number = number.to_string();
     let ending = if number == "1" { "" } else { "s" };
     format!("{number} {noun}{ending}")
 }
 
 /// Renders a table in the format of kubectl. Line breaks in a cell become spaces.
-pub(crate) fn render_table<const N: usize>(headers: [&str; N], rows: &[[String; N]]) -> String {
+pub fn render_table<const N: usize>(headers: [&str; N], rows: &[[String; N]]) -> String {
     render_columns(&[&[headers.map(str::to_owned)], rows].concat())
 }
 
 /// Renders `rows` without a header.
-pub(crate) fn render_columns<const N: usize>(rows: &[[String; N]]) -> String {
+pub fn render_columns<const N: usize>(rows: &[[String; N]]) -> String {
     let clean = |cell: &String| cell.replace(char::is_control, " ");
     let rows: Vec<[String; N]> = rows.iter().map(|row| row.each_ref().map(clean)).collect();
     let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
@@ -107,12 +107,12 @@ pub(crate) fn render_columns<const N: usize>(rows: &[[String; N]]) -> String {
 }
 
 /// Two lower-case hex digits for each byte.
-pub(crate) fn hex(bytes: &[u8]) -> String {
+pub fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// The first names of a list, and the number of the others: `a, b, c, d, e and 7 more`.
-pub(crate) fn some_of<T: Display>(all: impl IntoIterator<Item = T>) -> String {
+pub fn some_of<T: Display>(all: impl IntoIterator<Item = T>) -> String {
     const MAX_NAMED: usize = 5;
     let mut all = all.into_iter();
     let named: Vec<String> = all.by_ref().take(MAX_NAMED).map(|name| name.to_string()).collect();
@@ -123,25 +123,25 @@ pub(crate) fn some_of<T: Display>(all: impl IntoIterator<Item = T>) -> String {
 }
 
 /// Quotes a word of a command that people copy into a shell.
-pub(crate) fn shell_word(word: &str) -> String {
+pub fn shell_word(word: &str) -> String {
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-_./:=%".contains(letter);
     if word.chars().all(is_plain) { word.to_owned() } else { format!("'{}'", word.replace('\'', "'\\''")) }
 }
 
 /// Whether the name of an image or of a key is that of a common database or queue.
-pub(crate) fn names_data_store(name: &str) -> bool {
+pub fn names_data_store(name: &str) -> bool {
     const STARTS: &str = "chroma clickhouse elasticsearch etcd kafka mariadb minio mongo mysql pgvector postgres \
                           qdrant rabbitmq redis valkey weaviate";
     STARTS.split(' ').any(|start| name.starts_with(start))
 }
 
 /// Whether the name of a key, a file or an object says that it holds a prompt.
-pub(crate) fn names_prompt(name: &str) -> bool {
+pub fn names_prompt(name: &str) -> bool {
     ["prompt", "instruction", "system_message"].iter().any(|word| name.to_lowercase().contains(word))
 }
 
 /// Whether a value reads like a sentence. Not all scripts have spaces between their words.
-pub(crate) fn is_prose(text: &str) -> bool {
+pub fn is_prose(text: &str) -> bool {
     /// A shorter value is rather a name or a path.
     const MIN_WORDS: usize = 4;
     text.split_whitespace().count() >= MIN_WORDS || !text.is_ascii()

@@ -17,12 +17,12 @@ use rustls::{CertificateError, ClientConfig, ClientConnection, DigitallySignedSt
 
 /// The cryptography of all TLS connections.
 #[expect(deprecated, reason = "deprecated for its lack of post-quantum key exchange; kube is built with ring too")]
-pub(crate) fn provider() -> Arc<CryptoProvider> {
+pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }
 
 /// The TLS configuration with these certificates in PEM, in addition to those of the system.
-pub(crate) fn config(authorities: Option<&[u8]>) -> Result<ClientConfig, String> {
+pub fn config(authorities: Option<&[u8]>) -> Result<ClientConfig, String> {
     let mut roots = system_roots().clone();
     let mut named = Vec::new();
     if let Some(pem) = authorities {
@@ -47,7 +47,7 @@ pub(crate) fn config(authorities: Option<&[u8]>) -> Result<ClientConfig, String>
 }
 
 /// The certificates in `pem`, and those of the system. For programs that read only one file.
-pub(crate) fn with_system_authorities(pem: &[u8]) -> Result<String, String> {
+pub fn with_system_authorities(pem: &[u8]) -> Result<String, String> {
     let named = parse(pem)?;
     let all = named.iter().chain(system_certificates());
     Ok(all.map(|certificate| pem::encode(&pem::Pem::new("CERTIFICATE", certificate.to_vec()))).collect())
@@ -64,7 +64,7 @@ fn parse(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
 
 /// Connects to a server, and returns why its certificate is invalid. `None`: the certificate is
 /// valid, or there is no answer.
-pub(crate) fn certificate_fault_of(
+pub fn certificate_fault_of(
     host: &str,
     port: u16,
     authorities: Option<&[u8]>,
@@ -80,7 +80,7 @@ pub(crate) fn certificate_fault_of(
 }
 
 /// A TLS configuration for clients that need one even for `http`. It trusts no server.
-pub(crate) fn config_without_authorities() -> Result<ClientConfig, String> {
+pub fn config_without_authorities() -> Result<ClientConfig, String> {
     let builder = ClientConfig::builder_with_provider(provider());
     let builder = builder.with_safe_default_protocol_versions().map_err(|error| error.to_string())?;
     Ok(builder.with_root_certificates(RootCertStore::empty()).with_no_client_auth())
@@ -88,7 +88,7 @@ pub(crate) fn config_without_authorities() -> Result<ClientConfig, String> {
 
 /// Why a certificate is invalid. `None`: the error has another cause. `setting` is where to add a
 /// certificate authority.
-pub(crate) fn certificate_fault(error: &rustls::Error, host: &str, setting: &str) -> Option<String> {
+pub fn certificate_fault(error: &rustls::Error, host: &str, setting: &str) -> Option<String> {
     let rustls::Error::InvalidCertificate(fault) = error else { return None };
     let unknown = || {
         format!(

@@ -1,12 +1,8 @@
 //! Any file of test conversations is read or refused, and a problem has a line of its manifest.
 
-use std::sync::LazyLock;
-
 use serde_json::json;
 use serin::ids::TreePath;
-use serin::manifest::{Rules, Schemas, assemble, check_references, load_file};
-
-static SCHEMAS: LazyLock<Schemas> = LazyLock::new(Schemas::embedded);
+use serin::manifest::{Rules, assemble, check_references, load_file};
 
 /// Panics if that is not so. The file can name itself under each of its endings.
 pub(crate) fn holds(data: &[u8]) {
@@ -24,7 +20,7 @@ pub(crate) fn holds(data: &[u8]) {
     let files = json!({"t.csv": text, "t.yaml": text, "t.jsonl": text, "t.txt": text});
     let config_map = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": files});
     let manifest = format!("{template}\n---\n{config_map}\n");
-    let desired = assemble([load_file(&TreePath::new("a.yaml"), manifest.as_bytes(), &Rules::default(), &SCHEMAS)]);
+    let desired = assemble([load_file(&TreePath::new("a.yaml"), manifest.as_bytes(), &Rules::default())]);
     for found in check_references(&desired, |_| true, |_| Some(manifest.clone().into_bytes())) {
         assert!((1..=3).contains(&found.position.line) && found.message.len() < 1000 + data.len(), "{found}");
     }

@@ -1,12 +1,8 @@
 //! The loader accepts any file, always gives the same result, and its diagnostics have valid
 //! positions.
 
-use std::sync::LazyLock;
-
 use serin::ids::TreePath;
-use serin::manifest::{Namespaces, Rules, Schemas, assemble, check_references, load_file};
-
-static SCHEMAS: LazyLock<Schemas> = LazyLock::new(Schemas::embedded);
+use serin::manifest::{Namespaces, Rules, assemble, check_references, load_file};
 
 /// A thousand diagnostics, and one with the number of the others.
 const MAX_DIAGNOSTICS: usize = 1_001;
@@ -32,8 +28,8 @@ pub(crate) fn holds(data: &[u8]) {
     };
     for path in ["a.yaml", "a.json"] {
         let path = TreePath::new(path);
-        let file = load_file(&path, data, &rules, &SCHEMAS);
-        assert_eq!(file, load_file(&path, data, &rules, &SCHEMAS), "the same file is read differently");
+        let file = load_file(&path, data, &rules);
+        assert_eq!(file, load_file(&path, data, &rules), "the same file is read differently");
         let desired = assemble([file]);
         let text = text_of(data);
         let text = text.strip_prefix('\u{feff}').unwrap_or(&text);
@@ -63,7 +59,10 @@ pub(crate) fn holds(data: &[u8]) {
             assert!(!desired.invalid.contains(key), "{key} is valid and invalid");
             assert!(usize::try_from(manifest.line).is_ok_and(|line| line <= lines.len()), "line {}", manifest.line);
         }
-        if desired.objects.is_empty() && desired.invalid.is_empty() && !desired.is_clean() {
+        if desired.objects.is_empty()
+            && desired.invalid.is_empty()
+            && desired.diagnostics.iter().any(|found| found.is_error())
+        {
             assert!(!desired.allows_pruning(), "a file without known objects allows pruning");
         }
     }

@@ -29,25 +29,6 @@ pub mod manifest;
 pub mod object;
 #[path = "../../src/packed.rs"]
 pub mod packed;
-#[path = "../../src/released"]
-mod released {
-    #[macro_use]
-    mod convert;
-    mod api;
-    pub(crate) mod apply;
-    pub mod candidates;
-    pub mod condition;
-    pub(crate) mod decision;
-    pub mod fact;
-    pub(crate) mod manifest;
-    pub(crate) mod measurement_request;
-    pub(crate) mod measurements;
-    pub(crate) mod rollout;
-    pub mod rollout_analysis;
-    pub(crate) mod routing;
-    pub(crate) mod state;
-    pub mod world;
-}
 #[path = "../../src/rollout/mod.rs"]
 pub mod rollout;
 #[path = "../../src/spelling.rs"]

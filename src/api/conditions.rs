@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 /// The type of a condition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
-pub(crate) enum ConditionType {
+pub enum ConditionType {
     /// Whether a rollout is active.
     RolloutActive,
     /// `False` while the object or its PromptPack differs from git, also if it has proven versions
@@ -62,7 +62,7 @@ impl fmt::Display for ConditionType {
 
 /// The reason of a condition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
-pub(crate) enum Reason {
+pub enum Reason {
     Adopted,
     AnalysisError,
     AnalysisFailed,
@@ -143,7 +143,7 @@ pub(crate) enum Reason {
 
 impl Reason {
     /// Whether a rollout for which `RolloutActive` has this reason needs a person.
-    pub(crate) fn stops_rollout(self) -> bool {
+    pub fn stops_rollout(self) -> bool {
         matches!(
             self,
             Self::AnalysisError
@@ -155,12 +155,12 @@ impl Reason {
     }
 
     /// Whether `Guarded` has this reason because stable fails requests.
-    pub(crate) fn is_outage(self) -> bool {
+    pub fn is_outage(self) -> bool {
         matches!(self, Self::StableCutOff | Self::StableNotAnswering | Self::StableFailsTests)
     }
 
     /// Whether a condition that is `False` for this reason sets `status.phase` to `Failed`.
-    pub(crate) fn is_failure(self) -> bool {
+    pub fn is_failure(self) -> bool {
         matches!(
             self,
             Self::DeploymentFailed
@@ -205,7 +205,7 @@ impl fmt::Display for AgentHealth {
 impl AgentHealth {
     /// What a condition says about the health. `None`: a later version of Serin or another
     /// controller has written that name.
-    pub(crate) fn of_condition(kind: Option<ConditionType>, reason: Option<Reason>, is_false: bool) -> Self {
+    pub fn of_condition(kind: Option<ConditionType>, reason: Option<Reason>, is_false: bool) -> Self {
         match (kind, reason) {
             (Some(ConditionType::Suspended), _) => Self::Paused,
             // They sum up other conditions, and are no problems of their own.
@@ -226,7 +226,7 @@ impl AgentHealth {
         }
     }
 
-    pub(crate) fn is_problem(self) -> bool {
+    pub fn is_problem(self) -> bool {
         !matches!(self, Self::Healthy | Self::Paused)
     }
 }

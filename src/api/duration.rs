@@ -36,7 +36,7 @@ pub struct DurationError {
 
 impl DurationError {
     /// Proposes the duration that was probably meant.
-    pub(crate) fn hint(&self) -> Option<String> {
+    pub fn hint(&self) -> Option<String> {
         meant_duration(&self.text).map(|meant| suggestion(&meant))
     }
 }

@@ -62,7 +62,7 @@ fn untracked(object: &Object, field: &str) -> Map<String, Value> {
 }
 
 /// The labels of an object, with other values in those by which a tool could claim a copy of it.
-pub(crate) fn untracked_labels(object: &Object) -> Value {
+pub fn untracked_labels(object: &Object) -> Value {
     let mut labels = untracked(object, "labels");
     for (key, value) in &mut labels {
         match (key.rsplit('/').next(), value.as_str()) {
@@ -77,7 +77,7 @@ pub(crate) fn untracked_labels(object: &Object) -> Value {
 
 /// The merge patch that protects an ownerless object with labels of the app. Argo CD can track
 /// by a label with any name, and would then prune the object, or report its app as out of sync.
-pub(crate) fn prune_protection() -> Value {
+pub fn prune_protection() -> Value {
     json!({"metadata": {"annotations": {
         SYNC_OPTIONS: NO_PRUNING,
         "argocd.argoproj.io/compare-options": "IgnoreExtraneous",
@@ -86,7 +86,7 @@ pub(crate) fn prune_protection() -> Value {
 
 /// An `object` with the exact labels and annotations of the `original`, for an admission policy
 /// that requires them. This is no default, because an unknown tool may act on an annotation.
-pub(crate) fn with_app_metadata(mut object: Object, original: &Object) -> Object {
+pub fn with_app_metadata(mut object: Object, original: &Object) -> Object {
     let mut labels = untracked(original, "labels");
     // Serin's watches find the other objects by the labels that they already have.
     if object.label(WORKLOAD_LABEL).or(object.label(COPY_LABEL)).is_none() {
@@ -107,12 +107,12 @@ pub(crate) fn with_app_metadata(mut object: Object, original: &Object) -> Object
     object
 }
 
-pub(crate) fn has_app_metadata(object: &Object) -> bool {
+pub fn has_app_metadata(object: &Object) -> bool {
     object.annotation(APP_METADATA_ANNOTATION).is_some()
 }
 
 /// Makes Argo CD show `stable`, with its pods and its health, in the Application of the `original`.
-pub(crate) fn show_in_argo_cd(stable: &mut Object, original: &Object) {
+pub fn show_in_argo_cd(stable: &mut Object, original: &Object) {
     for key in SHOWN_BY {
         if let Some(value) = original.annotation(key) {
             stable.set(&["metadata", "annotations", key], value);

@@ -20,28 +20,26 @@
 //! | `agent` | AgentRuntime |
 //! | `analysis` | RolloutAnalysis |
 
-pub(crate) mod agent;
-pub(crate) mod analysis;
-pub(crate) mod conditions;
+pub mod agent;
+pub mod analysis;
+pub mod conditions;
 pub mod crds;
-pub(crate) mod deploy_tool;
+pub mod deploy_tool;
 pub mod duration;
-pub(crate) mod inherited;
+pub mod inherited;
 pub mod names;
-pub(crate) mod neighbours;
-pub(crate) mod other_tools;
-pub(crate) mod preset;
-pub(crate) mod reader;
-pub(crate) mod references;
-pub(crate) mod routing;
-pub(crate) mod siblings;
-pub(crate) mod switches;
-pub(crate) mod version;
-pub(crate) mod waiver;
-pub(crate) mod workload;
+pub mod neighbours;
+pub mod other_tools;
+pub mod preset;
+pub mod reader;
+pub mod references;
+pub mod routing;
+pub mod siblings;
+pub mod switches;
+pub mod version;
+pub mod waiver;
+pub mod workload;
 
-pub use crate::released::condition::{self, ConditionType, Reason};
-pub use crate::released::rollout_analysis::{self, Metric, MetricQuery, RolloutAnalysis, WebMethod, WebQuery};
 pub use agent::after::After;
 pub use agent::agent_runtime::{
     AgentRuntime, AnalysisStep, DEFAULT_ROLE, FieldError, MeshRouting, PackTrack, Pause, PromptPackRef, ProviderRef,
@@ -58,6 +56,6 @@ pub use routing::gateway::{GatewayRouting, GatewaySpec};
 pub use routing::istio;
 pub use routing::istio::IstioRouting;
 pub use routing::split::HeaderRouting;
-pub(crate) use version::Version;
+pub use version::Version;
 pub use workload::autoscaling;
 pub use workload::autoscaling::{AutoscalerKind, Autoscaling};

@@ -23,15 +23,15 @@ pub const MANAGED_BY_LABEL: (&str, &str) = ("app.kubernetes.io/managed-by", "omn
 pub const AGENT_LABEL: &str = "app.kubernetes.io/instance";
 
 /// Marks a canary Deployment that stays only until its pods have terminated.
-pub(crate) const RETIRED_ANNOTATION: &str = "serin.dev/retired";
+pub const RETIRED_ANNOTATION: &str = "serin.dev/retired";
 
 /// Annotation on an AgentRuntime: the runtime answers without a model, for tests.
 pub const MOCK_PROVIDER_ANNOTATION: &str = "omnia.altairalabs.ai/mock-provider";
 
 /// Annotation on an AgentRuntime: the file with the answers of the mock provider.
-pub(crate) const MOCK_CONFIG_ANNOTATION: &str = "omnia.altairalabs.ai/mock-config-path";
+pub const MOCK_CONFIG_ANNOTATION: &str = "omnia.altairalabs.ai/mock-config-path";
 /// Label on an AgentRuntime: its Workspace, for pods that do not get it as a variable.
-pub(crate) const WORKSPACE_LABEL: &str = "omnia.altairalabs.ai/workspace";
+pub const WORKSPACE_LABEL: &str = "omnia.altairalabs.ai/workspace";
 
 /// Label on objects from git: the name of their source.
 pub const SOURCE_LABEL: &str = "serin.dev/source";
@@ -49,32 +49,32 @@ pub const PROGRESS_DEADLINE_ANNOTATION: &str = "serin.dev/progress-deadline";
 /// Go duration.
 pub const DRAIN_TIMEOUT_ANNOTATION: &str = "serin.dev/drain-timeout";
 /// Annotation on AgentRuntimes: how long a load balancer needs to register a pod, a Go duration.
-pub(crate) const REGISTRATION_DELAY_ANNOTATION: &str = "serin.dev/registration-delay";
+pub const REGISTRATION_DELAY_ANNOTATION: &str = "serin.dev/registration-delay";
 /// Annotation on pods: when `kubectl rollout restart` has asked for them.
-pub(crate) const RESTARTED_AT_ANNOTATION: &str = "kubectl.kubernetes.io/restartedAt";
+pub const RESTARTED_AT_ANNOTATION: &str = "kubectl.kubernetes.io/restartedAt";
 /// Annotation on live AgentRuntimes: aborts a rollout. The value is its id, and then a reason.
-pub(crate) const ABORT_ANNOTATION: &str = "serin.dev/abort";
+pub const ABORT_ANNOTATION: &str = "serin.dev/abort";
 /// Annotation on live AgentRuntimes: with `true`, Serin writes only the status.
-pub(crate) const SUSPEND_ANNOTATION: &str = "serin.dev/suspend";
+pub const SUSPEND_ANNOTATION: &str = "serin.dev/suspend";
 /// Annotation on live AgentRuntimes: why the agent is suspended.
-pub(crate) const SUSPEND_REASON_ANNOTATION: &str = "serin.dev/suspend-reason";
+pub const SUSPEND_REASON_ANNOTATION: &str = "serin.dev/suspend-reason";
 /// Annotation on AgentRuntimes: the rollout that skips all steps but its analyses at weight 0.
-pub(crate) const AFTER_TESTS_ANNOTATION: &str = "serin.dev/promote-after-tests";
+pub const AFTER_TESTS_ANNOTATION: &str = "serin.dev/promote-after-tests";
 /// Annotation on AgentRuntimes: the rollout whose rejected version starts again.
-pub(crate) const RETRY_ANNOTATION: &str = "serin.dev/retry";
+pub const RETRY_ANNOTATION: &str = "serin.dev/retry";
 /// Annotation on AgentRuntimes: the tests that one version need not pass.
-pub(crate) const ACCEPT_ANNOTATION: &str = "serin.dev/accept";
+pub const ACCEPT_ANNOTATION: &str = "serin.dev/accept";
 /// Annotation on a followed Deployment: the commit that its tool has applied.
-pub(crate) const REVISION_ANNOTATION: &str = "serin.dev/revision";
+pub const REVISION_ANNOTATION: &str = "serin.dev/revision";
 /// With `"true"`, a workload is no sibling of any agent.
-pub(crate) const SKIP_CHECK_ANNOTATION: &str = "serin.dev/skip-release-check";
+pub const SKIP_CHECK_ANNOTATION: &str = "serin.dev/skip-release-check";
 /// The readiness gate of the candidate pods of a followed Deployment.
-pub(crate) const TRAFFIC_GATE: &str = "serin.dev/traffic";
+pub const TRAFFIC_GATE: &str = "serin.dev/traffic";
 
 /// Marks the temporary objects of `serin eval --rendered`.
-pub(crate) const EVAL_LABEL: (&str, &str) = ("serin.dev/eval", "true");
+pub const EVAL_LABEL: (&str, &str) = ("serin.dev/eval", "true");
 /// Annotation in the manifest of a followed agent: rolls the rollout with this id back.
-pub(crate) const REJECT_ANNOTATION: &str = "serin.dev/reject";
+pub const REJECT_ANNOTATION: &str = "serin.dev/reject";
 /// Annotation on AgentRuntimes: ends a pause. The value is `<rollout id>@<step>`.
 pub const RESUME_ANNOTATION: &str = "serin.dev/resume";
 /// Annotation on AgentRuntimes in git: the last promotion, for people.
@@ -87,19 +87,19 @@ pub const ON_EDIT_ANNOTATION: &str = "serin.dev/on-edit";
 /// See [`ON_EDIT_ANNOTATION`].
 pub const ON_EDIT_ROLLOUT: &str = "rollout";
 /// The value of [`ON_EDIT_ANNOTATION`] with which each edit of the pod template is rolled out.
-pub(crate) const ON_EDIT_ROLLOUT_ALL: &str = "rollout-all";
+pub const ON_EDIT_ROLLOUT_ALL: &str = "rollout-all";
 /// The value of [`ON_EDIT_ANNOTATION`] with which an edit is applied directly. The default.
 pub const ON_EDIT_APPLY: &str = "apply";
 /// Annotation on live AgentRuntimes: the version in git, while the spec has another one.
-pub(crate) const EDIT_ANNOTATION: &str = "serin.dev/edit";
+pub const EDIT_ANNOTATION: &str = "serin.dev/edit";
 /// Annotation on live AgentRuntimes with [`ON_EDIT_ROLLOUT_ALL`]: the digest of the fields of the
 /// pods.
-pub(crate) const PODS_ANNOTATION: &str = "serin.dev/pods";
+pub const PODS_ANNOTATION: &str = "serin.dev/pods";
 /// Annotation on live AgentRuntimes whose versions include content: the digests of the objects that
 /// the spec and the candidate name.
-pub(crate) const CONTENT_ANNOTATION: &str = "serin.dev/content";
+pub const CONTENT_ANNOTATION: &str = "serin.dev/content";
 /// Label on the copy of an object that pods read: the source that has made it.
-pub(crate) const COPY_LABEL: &str = "serin.dev/copied-by";
+pub const COPY_LABEL: &str = "serin.dev/copied-by";
 /// Annotation on objects from git: what happens when the manifest is deleted. With the value
 /// [`ON_DELETE_RELEASE`], the object stays and no longer belongs to a source.
 pub const ON_DELETE_ANNOTATION: &str = "serin.dev/on-delete";
@@ -135,36 +135,36 @@ pub const KEPT_TEMPLATE_ANNOTATION: &str = "serin.dev/kept-template";
 
 /// Annotation on Deployments whose pods keep the template of an earlier version of Serin: the hash
 /// of the Deployment that this version would apply instead. When it changes, the pods are replaced.
-pub(crate) const PENDING_TEMPLATE_ANNOTATION: &str = "serin.dev/pending-template";
+pub const PENDING_TEMPLATE_ANNOTATION: &str = "serin.dev/pending-template";
 /// Annotation on objects from git: the fields of the manifest that the installed CRD lacks, each
 /// with a hash of its value.
-pub(crate) const OMITTED_FIELDS_ANNOTATION: &str = "serin.dev/omitted-fields";
+pub const OMITTED_FIELDS_ANNOTATION: &str = "serin.dev/omitted-fields";
 
 /// Annotation on pods: a hash of the fields that Omnia's images read only when they start.
-pub(crate) const STARTUP_HASH_ANNOTATION: &str = "serin.dev/startup-hash";
+pub const STARTUP_HASH_ANNOTATION: &str = "serin.dev/startup-hash";
 /// Annotation on stable pods: their provider references, which the runtime reads as a file.
-pub(crate) const PROVIDERS_ANNOTATION: &str = "serin.dev/providers";
+pub const PROVIDERS_ANNOTATION: &str = "serin.dev/providers";
 /// Label on the pods of standalone agents.
-pub(crate) const STANDALONE_LABEL: (&str, &str) = ("serin.dev/standalone", "true");
+pub const STANDALONE_LABEL: (&str, &str) = ("serin.dev/standalone", "true");
 /// Annotation on the pods of standalone agents: the port of their metrics.
-pub(crate) const METRICS_PORT_ANNOTATION: &str = "prometheus.io/port";
+pub const METRICS_PORT_ANNOTATION: &str = "prometheus.io/port";
 /// Annotation on the pods of standalone agents: the path of their metrics.
-pub(crate) const METRICS_PATH_ANNOTATION: &str = "prometheus.io/path";
+pub const METRICS_PATH_ANNOTATION: &str = "prometheus.io/path";
 
 /// Label on the pods and the objects of a `workloadRef`: the name of the agent.
-pub(crate) const WORKLOAD_LABEL: &str = "serin.dev/agent";
+pub const WORKLOAD_LABEL: &str = "serin.dev/agent";
 /// Annotation on the pods of a `workloadRef`: the port that users call.
-pub(crate) const PORT_ANNOTATION: &str = "serin.dev/port";
+pub const PORT_ANNOTATION: &str = "serin.dev/port";
 /// Annotation on the pods of a followed Deployment: identifies its last restart.
-pub(crate) const RESTART_ANNOTATION: &str = "serin.dev/restart";
+pub const RESTART_ANNOTATION: &str = "serin.dev/restart";
 /// Annotation on the pods of a followed Deployment: the containers whose `imagePullPolicy` Serin
 /// has changed from `Always` to `IfNotPresent`, separated by commas.
-pub(crate) const PINNED_ANNOTATION: &str = "serin.dev/pinned";
+pub const PINNED_ANNOTATION: &str = "serin.dev/pinned";
 /// Annotation on the manifests of the objects of a `workloadRef`: the name of the agent. A sync
 /// leaves them to this agent.
-pub(crate) const APPLIED_BY_ANNOTATION: &str = "serin.dev/applied-by";
+pub const APPLIED_BY_ANNOTATION: &str = "serin.dev/applied-by";
 /// Annotation on a live Deployment: the tool that has applied it so far no longer does.
-pub(crate) const HANDED_OVER_ANNOTATION: &str = "serin.dev/handed-over";
+pub const HANDED_OVER_ANNOTATION: &str = "serin.dev/handed-over";
 
 /// Finalizer on AgentRuntimes: Serin has changed routes or a Deployment of the user, and changes
 /// them back before the agent is deleted.
@@ -215,7 +215,7 @@ pub fn is_service_of(agent: &AgentKey, host: &str) -> bool {
 
 /// The Service that `host` names in an Istio object in `namespace`. Istio completes only names
 /// without a dot. Clusters can have any domain.
-pub(crate) fn service_of_host(namespace: &str, host: &str) -> Option<AgentKey> {
+pub fn service_of_host(namespace: &str, host: &str) -> Option<AgentKey> {
     match host.splitn(4, '.').collect::<Vec<_>>()[..] {
         [name] => Some(AgentKey::new(namespace, name)),
         [name, namespace, "svc", domain] if !domain.is_empty() => Some(AgentKey::new(namespace, name)),
@@ -234,7 +234,7 @@ pub fn sources_config(lease: &str) -> String {
 }
 
 /// A key in that ConfigMap, with the time when its Serin last started without leader election.
-pub(crate) const ABANDONED_KEY: &str = "abandonedAt";
+pub const ABANDONED_KEY: &str = "abandonedAt";
 
 /// The name of the Secret with the signing keys of the OIDC issuer that an agent accepts.
 pub fn signing_keys(agent: &str) -> String {
@@ -258,19 +258,19 @@ pub fn facade_account(agent: &str) -> String {
 
 /// The Service that selects only the pods of stable. That of the candidate is named like its
 /// Deployment.
-pub(crate) fn stable_service(agent: &str) -> String {
+pub fn stable_service(agent: &str) -> String {
     format!("{agent}-stable")
 }
 
 /// The label of the Service of one track, and so of its EndpointSlices.
-pub(crate) const TRACK_SERVICE_LABEL: (&str, &str) = ("serin.dev/track-service", "true");
+pub const TRACK_SERVICE_LABEL: (&str, &str) = ("serin.dev/track-service", "true");
 
 /// The annotation of an agent's Service while a gateway reaches the candidate without it.
-pub(crate) const BESIDE_GATEWAY_ANNOTATION: &str = "serin.dev/beside-gateway";
+pub const BESIDE_GATEWAY_ANNOTATION: &str = "serin.dev/beside-gateway";
 
 /// Kubernetes rotates this ConfigMap, so pods must read the live one.
-pub(crate) const CLUSTER_CA: &str = "kube-root-ca.crt";
+pub const CLUSTER_CA: &str = "kube-root-ca.crt";
 
 /// The labels with the revision of a pod of a Deployment, and of a StatefulSet.
-pub(crate) const TEMPLATE_HASH_LABEL: &str = "pod-template-hash";
-pub(crate) const REVISION_HASH_LABEL: &str = "controller-revision-hash";
+pub const TEMPLATE_HASH_LABEL: &str = "pod-template-hash";
+pub const REVISION_HASH_LABEL: &str = "controller-revision-hash";

@@ -4,7 +4,7 @@ use crate::api::names::{ON_DELETE_ANNOTATION, ON_DELETE_RELEASE};
 use crate::object::Object;
 
 /// Whether an object must outlive its manifest. `serin.dev/on-delete` overrides the other tools.
-pub(crate) fn is_kept(object: &Object) -> bool {
+pub fn is_kept(object: &Object) -> bool {
     if let Some(own) = object.annotation(ON_DELETE_ANNOTATION) {
         return own == ON_DELETE_RELEASE;
     }
@@ -17,7 +17,7 @@ pub(crate) fn is_kept(object: &Object) -> bool {
 }
 
 /// Whether Flux never overwrites the live object, so that the manifest may be a placeholder.
-pub(crate) fn is_never_updated(object: &Object) -> bool {
+pub fn is_never_updated(object: &Object) -> bool {
     [("reconcile", "disabled"), ("ssa", "Ignore"), ("ssa", "IfNotPresent")]
         .into_iter()
         .any(|it| has_flux_option(object, it))
@@ -25,7 +25,7 @@ pub(crate) fn is_never_updated(object: &Object) -> bool {
 
 /// An object that its tool creates only at an event. Serin applies no hook.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum HookTime {
+pub enum HookTime {
     /// It runs with an install, an upgrade or a sync, so the application may depend on it.
     Release,
     /// It runs for a test, a failure or a deletion, or never.
@@ -34,7 +34,7 @@ pub(crate) enum HookTime {
 
 impl HookTime {
     /// `None`: the object with these annotations is no hook.
-    pub(crate) fn of<'a>(annotation: impl Fn(&str) -> Option<&'a str>) -> Option<Self> {
+    pub fn of<'a>(annotation: impl Fn(&str) -> Option<&'a str>) -> Option<Self> {
         const OTHER_EVENTS: [&str; 11] = [
             "test",
             "test-success",

@@ -22,7 +22,7 @@ const REGISTRATION_DELAY: SignedDuration = SignedDuration::from_secs(30);
 
 /// A value of `spec.rollout.preset`, or of the setting of a source.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Preset {
+pub enum Preset {
     /// Only the fields of the manifest count.
     #[default]
     None,
@@ -32,59 +32,59 @@ pub(crate) enum Preset {
 
 /// The protections that have no field of their own.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Safeguards {
+pub struct Safeguards {
     /// How long pods of a candidate may definitely fail. `None`: for the progress deadline.
-    pub(crate) failure_deadline: Option<SignedDuration>,
+    pub failure_deadline: Option<SignedDuration>,
     /// Whether a candidate that cannot be measured loses its traffic.
-    pub(crate) withholds_traffic: bool,
+    pub withholds_traffic: bool,
     /// Whether the content of the objects that the pods read is part of a version.
-    pub(crate) includes_content: bool,
+    pub includes_content: bool,
     /// Whether the weight rises only while git answers.
-    pub(crate) needs_git: bool,
+    pub needs_git: bool,
     /// Whether a promotion says what no analysis has checked.
-    pub(crate) names_gaps: bool,
+    pub names_gaps: bool,
     /// How long a load balancer gets to register a pod of a `workloadRef` after its isolation.
-    pub(crate) registration_delay: SignedDuration,
+    pub registration_delay: SignedDuration,
     /// Whether Serin answers for the stable version that it holds back from another tool's release:
     /// it restarts, pins and tests that version, and replaces it if it cannot serve.
-    pub(crate) maintains_stable: bool,
+    pub maintains_stable: bool,
     /// Whether a step ends although the candidate keeps extra pods, because stable lacks some.
-    pub(crate) outlasts_stable: bool,
+    pub outlasts_stable: bool,
     /// Whether Istio routes use no subset between rollouts. Another team's rule can hide a subset.
-    pub(crate) avoids_subsets: bool,
+    pub avoids_subsets: bool,
     /// Whether Serin's DestinationRule repeats the `trafficPolicy` of the rule that it hides.
-    pub(crate) keeps_traffic_policy: bool,
+    pub keeps_traffic_policy: bool,
 }
 
 impl Preset {
-    pub(crate) fn as_str(self) -> &'static str {
+    pub fn as_str(self) -> &'static str {
         match self {
             Self::None => "none",
             Self::Safe => "safe",
         }
     }
 
-    pub(crate) fn parse(text: &str) -> Option<Self> {
+    pub fn parse(text: &str) -> Option<Self> {
         [Self::None, Self::Safe].into_iter().find(|preset| preset.as_str() == text)
     }
 
     /// The preset that a spec names.
-    pub(crate) fn in_spec(spec: &Value) -> Option<Self> {
+    pub fn in_spec(spec: &Value) -> Option<Self> {
         Self::parse(spec["rollout"]["preset"].as_str()?)
     }
 
-    pub(crate) fn of(agent: &Object) -> Self {
+    pub fn of(agent: &Object) -> Self {
         Self::in_spec(agent.spec()).unwrap_or_default()
     }
 
     /// Gives an agent this preset, unless it names one.
-    pub(crate) fn set_default(self, agent: &mut Object) {
+    pub fn set_default(self, agent: &mut Object) {
         if self != Self::None && agent.is_of(&Kind::AGENT_RUNTIME) && Self::in_spec(agent.spec()).is_none() {
             agent.set(&["spec", "rollout", "preset"], self.as_str());
         }
     }
 
-    pub(crate) fn safeguards(self) -> Safeguards {
+    pub fn safeguards(self) -> Safeguards {
         match self {
             Self::None => Safeguards::default(),
             Self::Safe => Safeguards {
@@ -103,13 +103,13 @@ impl Preset {
     }
 
     /// The value of `serin.dev/on-edit` for an agent without this annotation.
-    pub(crate) fn on_edit(self) -> Option<&'static str> {
+    pub fn on_edit(self) -> Option<&'static str> {
         (self == Self::Safe).then_some(ON_EDIT_ROLLOUT_ALL)
     }
 }
 
 /// `rollout` of a spec, with the fields of its preset. `None`: the agent has no rollouts.
-pub(crate) fn rollout_of(spec: &Value) -> Option<Cow<'_, Value>> {
+pub fn rollout_of(spec: &Value) -> Option<Cow<'_, Value>> {
     let written = non_null(spec, "/rollout")?;
     match Preset::in_spec(spec) {
         Some(Preset::None) if written.as_object().is_some_and(|fields| fields.len() == 1) => None,
@@ -131,13 +131,13 @@ pub(crate) fn rollout_of(spec: &Value) -> Option<Cow<'_, Value>> {
 }
 
 /// Whether a spec asks for routes, so that the ratio of pods is not the weight.
-pub(crate) fn has_routes(spec: &Value) -> bool {
+pub fn has_routes(spec: &Value) -> bool {
     let routing = &spec["rollout"]["trafficRouting"];
     routing["mode"] == "mesh" || !routing["gateway"].is_null() || !routing["istio"].is_null()
 }
 
 /// The steps of an agent that has none.
-pub(crate) fn default_steps(spec: &Value) -> Value {
+pub fn default_steps(spec: &Value) -> Value {
     let has_one_pod =
         kind_in(spec).replicas(spec).and_then(Value::as_u64).unwrap_or(1) <= 1 && Autoscaling::read(spec).is_none();
     // A quarter of one pod is no pod, so that step would test nothing.
@@ -147,7 +147,7 @@ pub(crate) fn default_steps(spec: &Value) -> Value {
 }
 
 /// Undoes [`Preset::set_default`].
-pub(crate) fn unset(agent: &mut Object) {
+pub fn unset(agent: &mut Object) {
     if Preset::in_spec(agent.spec()).is_some() {
         let has_more = agent.spec()["rollout"].as_object().is_some_and(|fields| fields.len() > 1);
         agent.merge(&json!({"spec": {"rollout": has_more.then(|| json!({"preset": null}))}}));
@@ -155,7 +155,7 @@ pub(crate) fn unset(agent: &mut Object) {
 }
 
 /// Writes the fields of its preset into an agent.
-pub(crate) fn resolve(agent: &mut Object) {
+pub fn resolve(agent: &mut Object) {
     let Some(preset) = Preset::in_spec(agent.spec()) else { return };
     // The steps depend on the number of pods, which an adopted Deployment sets.
     let lacks_pods = matches!(pod_source(agent), PodSource::Template(None)) && adopts_objects(agent);
@@ -170,7 +170,7 @@ pub(crate) fn resolve(agent: &mut Object) {
 }
 
 /// A live agent with the fields of its preset. An agent from git has them already.
-pub(crate) fn resolved(live: Arc<Object>) -> Arc<Object> {
+pub fn resolved(live: Arc<Object>) -> Arc<Object> {
     if rollout_of(live.spec()).as_deref() == non_null(live.spec(), "/rollout") {
         return live;
     }

@@ -25,16 +25,16 @@ pub(super) fn text(value: &Value, pointer: &str) -> Option<String> {
 
 /// Reads fields, and collects the errors in them.
 #[derive(Default)]
-pub(crate) struct SpecReader {
+pub struct SpecReader {
     pub(super) errors: Vec<FieldError>,
     hints: BTreeMap<String, String>,
 }
 
 /// The errors in an object.
-pub(crate) struct InvalidFields {
-    pub(crate) errors: Vec<FieldError>,
+pub struct InvalidFields {
+    pub errors: Vec<FieldError>,
     /// How to correct some of the errors, by path.
-    pub(crate) hints: BTreeMap<String, String>,
+    pub hints: BTreeMap<String, String>,
 }
 
 impl SpecReader {

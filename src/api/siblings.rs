@@ -10,7 +10,7 @@ use crate::object::{ImageRef, Kind, Object, items, short_hash};
 
 /// Two workloads in one namespace are siblings if they share one of these.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum SharedPart {
+pub enum SharedPart {
     /// A Helm release, an Application or a Kustomization.
     Release(String),
     /// The repository of the main container. Unrelated apps use the same sidecars.
@@ -19,7 +19,7 @@ pub(crate) enum SharedPart {
 }
 
 impl SharedPart {
-    pub(crate) fn all_of(workload: &Object) -> BTreeSet<Self> {
+    pub fn all_of(workload: &Object) -> BTreeSet<Self> {
         let mut parts = BTreeSet::from_iter(release_name(workload).map(Self::Release));
         let image = take_image(&mut workload.spec()["template"].clone()).unwrap_or_default();
         parts.extend(image.as_str().map(|image| Self::Image(ImageRef::parse(image).repository.to_owned())));
@@ -41,13 +41,13 @@ fn release_name(workload: &Object) -> Option<String> {
     }
 }
 
-pub(crate) fn has_opted_out(workload: &Object) -> bool {
+pub fn has_opted_out(workload: &Object) -> bool {
     workload.annotation(SKIP_CHECK_ANNOTATION) == Some("true")
 }
 
 /// Whether one Helm release, Application or Kustomization has applied both workloads. A copy by
 /// hand keeps the labels and annotations of its original, but has another field manager.
-pub(crate) fn are_applied_together(one: &Object, other: &Object) -> bool {
+pub fn are_applied_together(one: &Object, other: &Object) -> bool {
     let own = managers(one);
     let others = managers(other);
     let has_same_manager = own.is_empty() || others.is_empty() || !own.is_disjoint(&others);
@@ -60,12 +60,12 @@ fn managers(workload: &Object) -> BTreeSet<&str> {
 }
 
 /// Such as `Deployment/worker`, which `kubectl` accepts.
-pub(crate) fn workload_name(workload: &Object) -> String {
+pub fn workload_name(workload: &Object) -> String {
     format!("{}/{}", workload.kind().kind, workload.name())
 }
 
 /// Identifies the pod template of a sibling. Other versions of the CLI compute it too.
-pub(crate) fn template_digest(workload: &Object) -> String {
+pub fn template_digest(workload: &Object) -> String {
     let mut template = workload.spec()["template"].clone();
     ReleaseStamp::default().write_to(&mut template);
     template.sort_all_objects();

@@ -5,24 +5,24 @@ use crate::ids::RolloutId;
 use crate::object::Object;
 use crate::text::{one_line, shorten};
 
-pub(crate) const SWITCHES: [&str; 3] = [ABORT_ANNOTATION, SUSPEND_ANNOTATION, SUSPEND_REASON_ANNOTATION];
+pub const SWITCHES: [&str; 3] = [ABORT_ANNOTATION, SUSPEND_ANNOTATION, SUSPEND_REASON_ANNOTATION];
 
 /// The JSON pointer to [`SUSPEND_ANNOTATION`]. The watch indexes it.
-pub(crate) const SUSPEND_FIELD: &str = "/metadata/annotations/serin.dev~1suspend";
+pub const SUSPEND_FIELD: &str = "/metadata/annotations/serin.dev~1suspend";
 
 const MAX_REASON: usize = 200;
 
-pub(crate) fn is_suspended(agent: &Object) -> bool {
+pub fn is_suspended(agent: &Object) -> bool {
     agent.annotation(SUSPEND_ANNOTATION) == Some("true")
 }
 
 /// The word "suspended" with the reason.
-pub(crate) fn suspension(agent: &Object) -> String {
+pub fn suspension(agent: &Object) -> String {
     with_reason("suspended", agent.annotation(SUSPEND_REASON_ANNOTATION).unwrap_or_default())
 }
 
 /// The words for an emergency abort of this rollout. `None`: there is none.
-pub(crate) fn emergency_abort(agent: &Object, rollout: &RolloutId) -> Option<String> {
+pub fn emergency_abort(agent: &Object, rollout: &RolloutId) -> Option<String> {
     let value = agent.annotation(ABORT_ANNOTATION)?;
     let (id, reason) = value.split_once(' ').unwrap_or((value, ""));
     (id == rollout.as_str()).then(|| with_reason("aborted in the cluster", reason))

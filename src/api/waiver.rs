@@ -10,57 +10,57 @@ use crate::ids::Digest;
 use crate::text::some_of;
 
 /// How many cases of a metric one rejection offers to waive. The state and the manifest list them.
-pub(crate) const MAX_WAIVED_CASES: usize = 100;
+pub const MAX_WAIVED_CASES: usize = 100;
 
 /// The value of the annotation, as JSON.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Waiver {
-    pub(crate) reason: String,
+pub struct Waiver {
+    pub reason: String,
     /// The digest of the only version that it applies to.
-    pub(crate) version: Digest,
-    pub(crate) tests: Vec<WaivedTests>,
+    pub version: Digest,
+    pub tests: Vec<WaivedTests>,
 }
 
 /// What is waived of one metric.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct WaivedTests {
+pub struct WaivedTests {
     /// The name of the RolloutAnalysis.
-    pub(crate) analysis: String,
-    pub(crate) metric: String,
+    pub analysis: String,
+    pub metric: String,
     /// The cases whose assertions do not apply. They still need an answer.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub(crate) cases: BTreeSet<String>,
+    pub cases: BTreeSet<String>,
     /// What `compareResponses` lets the version lose.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub(crate) losses: BTreeSet<Loss>,
+    pub losses: BTreeSet<Loss>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) pairwise: bool,
+    pub pairwise: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) max_token_ratio: bool,
+    pub max_token_ratio: bool,
 }
 
 impl Waiver {
-    pub(crate) fn parse(annotation: &str) -> Result<Self, serde_json::Error> {
+    pub fn parse(annotation: &str) -> Result<Self, serde_json::Error> {
         serde_json::from_str(annotation)
     }
 
-    pub(crate) fn to_annotation(&self) -> String {
+    pub fn to_annotation(&self) -> String {
         serde_json::to_string(self).expect("a waiver has only string keys")
     }
 }
 
 impl WaivedTests {
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.cases.is_empty() && self.losses.is_empty() && !self.pairwise && !self.max_token_ratio
     }
 
-    pub(crate) fn is_of(&self, analysis: &str, metric: &str) -> bool {
+    pub fn is_of(&self, analysis: &str, metric: &str) -> bool {
         self.analysis == analysis && self.metric == metric
     }
 
     /// Adds these tests to `all`, which has one entry for each metric.
-    pub(crate) fn add_to(self, all: &mut Vec<Self>) {
+    pub fn add_to(self, all: &mut Vec<Self>) {
         let Some(known) = all.iter_mut().find(|known| known.is_of(&self.analysis, &self.metric)) else {
             return all.push(self);
         };

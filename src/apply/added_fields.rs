@@ -126,7 +126,7 @@ fn complete_facade(agent: &mut Object) {
 }
 
 /// Whether Serin can take this field from git if the installed CRD lacks it.
-pub(crate) fn is_added_field(kind: &Kind, path: &str) -> bool {
+pub fn is_added_field(kind: &Kind, path: &str) -> bool {
     added_fields(kind).any(|added| added == path)
 }
 
@@ -136,21 +136,21 @@ pub(super) fn added_fields(kind: &Kind) -> impl Iterator<Item = &'static str> {
 }
 
 /// The fields of its manifest that a live object does not have.
-pub(crate) fn omitted_fields(live: &Object) -> impl Iterator<Item = &str> {
+pub fn omitted_fields(live: &Object) -> impl Iterator<Item = &str> {
     let entries = live.annotation(OMITTED_FIELDS_ANNOTATION).into_iter().flat_map(|value| value.split(','));
     entries.filter_map(|entry| entry.split('=').next()).filter(|path| is_added_field(&live.kind(), path))
 }
 
 /// The same write without the fields that the API server has refused with the message `why`.
 /// `None`: the refusal has another reason.
-pub(crate) fn without_refused_fields(apply: &Apply, why: &str) -> Option<Apply> {
+pub fn without_refused_fields(apply: &Apply, why: &str) -> Option<Apply> {
     let object = omit(&apply.object, |field| field.is_refused(why))?;
     Some(Apply { object, ..apply.clone() })
 }
 
 /// The same write without the fields that the API server has silently left out of `stored`, as it
 /// does with the CRD of an earlier Serin. `None`: it has stored them all.
-pub(crate) fn without_dropped_fields(apply: &Apply, stored: &Object) -> Option<Apply> {
+pub fn without_dropped_fields(apply: &Apply, stored: &Object) -> Option<Apply> {
     let object = omit(&apply.object, |field| field.is_in(&apply.object) && !field.is_in(stored))?;
     // A dry run has not created the object.
     let expect = if stored.resource_version().is_some() { Expect::of(Some(stored)) } else { apply.expect.clone() };
@@ -164,7 +164,7 @@ pub(super) fn without_omitted_fields(desired: &Object, live: &Object) -> Option<
 
 /// A live agent with the omitted fields of `manifest`, from which it was applied. A RolloutAnalysis
 /// gets its whole spec from git (`trust`).
-pub(crate) fn with_omitted_fields(live: Arc<Object>, manifest: &Object) -> Arc<Object> {
+pub fn with_omitted_fields(live: Arc<Object>, manifest: &Object) -> Arc<Object> {
     if live.annotation(OMITTED_FIELDS_ANNOTATION).is_none() {
         return live;
     }

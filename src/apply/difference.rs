@@ -35,7 +35,7 @@ pub fn add_hash(object: &mut Object) {
 }
 
 /// The hash that [`add_hash`] would add.
-pub(crate) fn hash_of(object: &Object) -> String {
+pub fn hash_of(object: &Object) -> String {
     hash_without_replicas(&mut object.clone())
 }
 

@@ -18,7 +18,7 @@ type Managers<'a> = Vec<(&'a str, &'a FieldTree)>;
 
 /// Names each field of `live` that somebody else has set and that `written` changes, with its
 /// manager. `written` is an applied object or a merge patch.
-pub(crate) fn overwritten(live: &Object, written: &serde_json::Map<String, Value>) -> Option<String> {
+pub fn overwritten(live: &Object, written: &serde_json::Map<String, Value>) -> Option<String> {
     let entries = live.at("/metadata/managedFields")?.as_array()?.iter().filter(|it| it["subresource"] != "status");
     let managers: Managers<'_> =
         entries.filter_map(|it| it["manager"].as_str().zip(it["fieldsV1"].as_object())).collect();

@@ -11,7 +11,7 @@ use crate::object::{FieldManager, Object, Part};
 
 /// The merge patch after which an apply removes the fields of earlier tools that the manifest does
 /// not have. `None`: the object has no such fields.
-pub(crate) fn take_earlier_fields(live: &Object) -> Option<Value> {
+pub fn take_earlier_fields(live: &Object) -> Option<Value> {
     let own = applied_fields(live, FieldManager::Sync, Part::Main);
     let is_earlier = |entry: &Value| match entry["manager"].as_str().unwrap_or_default() {
         name if [FieldManager::Sync, FieldManager::Rollout].iter().any(|own| own.as_str() == name) => false,

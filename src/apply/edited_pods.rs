@@ -7,7 +7,7 @@ use crate::api::version::Edit;
 use crate::object::{Apply, Object};
 
 /// The write that must be admissible before `apply` is sent. `None`: it brings no new pods.
-pub(crate) fn write_of_edited_pods(apply: &Apply, live: Option<&Object>) -> Option<Apply> {
+pub fn write_of_edited_pods(apply: &Apply, live: Option<&Object>) -> Option<Apply> {
     let Edit { version, .. } = Edit::of(&apply.object)?;
     let is_known =
         live.is_some_and(|live| live.annotation(EDIT_ANNOTATION) == apply.object.annotation(EDIT_ANNOTATION));

@@ -53,17 +53,17 @@ const OTHER_TOOLS: [OtherTool; 3] = [
 ];
 
 /// Whether a label or an annotation says which other tool applies an object.
-pub(crate) fn is_mark_of_other_tool(name: &str) -> bool {
+pub fn is_mark_of_other_tool(name: &str) -> bool {
     // Helm and Flux set `namespace` beside each `name`.
     let of_name = name.strip_suffix("space").unwrap_or(name);
     OTHER_TOOLS.iter().flat_map(|tool| tool.marks).any(|(_, mark)| *mark == of_name)
 }
 
 /// What the cluster has before the manifest of an agent is applied.
-pub(crate) struct LiveWorkload<'a> {
-    pub(crate) agent: Option<&'a Object>,
+pub struct LiveWorkload<'a> {
+    pub agent: Option<&'a Object>,
     /// The objects with the names of those in the manifest, and the autoscalers of its Deployment.
-    pub(crate) objects: &'a [Arc<Object>],
+    pub objects: &'a [Arc<Object>],
 }
 
 /// Why the objects of a `live` agent cannot get the owner that its `manifest` asks for.
@@ -79,7 +79,7 @@ fn why_owner_must_stay(live: &Object, manifest: &Object) -> Option<&'static str>
 
 /// Why the `manifest` of an agent must not be applied, because of its `workloadRef`. It is from
 /// `source`, which has the manifests `desired`.
-pub(crate) fn why_not_handed_over(
+pub fn why_not_handed_over(
     manifest: &Object,
     live: &LiveWorkload<'_>,
     desired: &Desired,
@@ -192,7 +192,7 @@ let way_out = way_out.replace("{namespace}", namespace).replace("{}", &marked.or
 
 /// The merge patch with which the agent `name` takes an object. The next apply then removes all
 /// that earlier tools have set and git does not have.
-pub(crate) fn take_over(live: &Object, name: &str, uid: &Uid) -> Value {
+pub fn take_over(live: &Object, name: &str, uid: &Uid) -> Value {
     let is_taken = |entry: &Value| {
         let is_own = entry["operation"] == "Apply" && entry["manager"] == FieldManager::Rollout.as_str();
         !is_own && entry["fieldsV1"].get("f:spec").is_some()
@@ -209,7 +209,7 @@ pub(crate) fn take_over(live: &Object, name: &str, uid: &Uid) -> Value {
 
 /// The merge patch that removes the marks of [`take_over`] from an object that git has as
 /// `written`.
-pub(crate) fn give_back(written: &Object) -> Value {
+pub fn give_back(written: &Object) -> Value {
     let labels = json!({WORKLOAD_LABEL: null, MANAGED_BY_LABEL.0: written.label(MANAGED_BY_LABEL.0)});
     json!({"metadata": {"labels": labels, "annotations": {CONTROLLER_ANNOTATION: null}}})
 }

@@ -9,7 +9,7 @@ use crate::object::fields::put;
 use crate::object::{FieldManager, MergePatch, Object, Part};
 
 #[derive(Clone, Copy)]
-pub(crate) enum NextTool<'a> {
+pub enum NextTool<'a> {
     Helm {
         release: &'a str,
         namespace: &'a str,
@@ -20,7 +20,7 @@ pub(crate) enum NextTool<'a> {
 
 /// The patch that removes Serin's marks, and moves its fields to the manager of the next tool. That
 /// tool then meets no conflict. `None`: Serin has not applied the object.
-pub(crate) fn leave(live: &Object, next: NextTool<'_>) -> Option<MergePatch> {
+pub fn leave(live: &Object, next: NextTool<'_>) -> Option<MergePatch> {
     let own = [FieldManager::Sync, FieldManager::Rollout];
     own.iter().find_map(|manager| applied_fields(live, *manager, Part::Main))?;
     let manager = match next {

@@ -12,17 +12,17 @@
 
 mod added_fields;
 mod difference;
-pub(crate) mod drift;
+pub mod drift;
 mod earlier_managers;
 mod edited_pods;
-pub(crate) mod hand_over;
+pub mod hand_over;
 mod large_prune;
-pub(crate) mod leave;
+pub mod leave;
 mod managed_fields;
 mod objects_in_use;
-pub(crate) mod ownership;
-pub(crate) mod packs_in_use;
-pub(crate) mod plan;
+pub mod ownership;
+pub mod packs_in_use;
+pub mod plan;
 mod prediction;
 mod protected_fields;
 mod trust;
@@ -32,21 +32,19 @@ mod ownership_tests;
 #[cfg(test)]
 mod plan_tests;
 
-pub use crate::released::apply::{SourceView, SourceViews, refuse_pack_edits};
-pub use crate::released::routing::{RolloutFields, plan_sync};
-pub(crate) use added_fields::{
+pub use added_fields::{
     is_added_field, omitted_fields, with_omitted_fields, without_dropped_fields, without_refused_fields,
 };
-pub(crate) use difference::hash_of;
+pub use difference::hash_of;
 pub use difference::{Difference, add_hash, difference};
-pub(crate) use earlier_managers::take_earlier_fields;
-pub(crate) use edited_pods::write_of_edited_pods;
+pub use earlier_managers::take_earlier_fields;
+pub use edited_pods::write_of_edited_pods;
 pub use large_prune::{CONFIRM_PRUNE, stop_large_prune};
 pub use managed_fields::{owned_fields, take_ownership};
-pub(crate) use objects_in_use::{ObjectsInUse, outliving, release_with_agents};
+pub use objects_in_use::{ObjectsInUse, outliving, release_with_agents};
 pub use ownership::{ObjectOwner, tracked_by, tracking_id};
-pub(crate) use packs_in_use::has_other_config_map;
+pub use packs_in_use::has_other_config_map;
 pub use packs_in_use::{PackEdit, PackInUse, PacksInUse, is_same_version, publish_command};
 pub use plan::{Prune, SkippedObject, SyncPlan, is_of_source};
-pub(crate) use prediction::as_one_patch;
+pub use prediction::as_one_patch;
 pub use protected_fields::remove_additions;

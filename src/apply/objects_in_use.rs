@@ -15,17 +15,17 @@ use crate::ids::AgentKey;
 use crate::object::{Kind, Object, ObjectKey};
 
 /// The agents that need each object, themselves or through a Provider or a ToolRegistry.
-pub(crate) struct ObjectsInUse(BTreeMap<ObjectKey, BTreeSet<AgentKey>>);
+pub struct ObjectsInUse(BTreeMap<ObjectKey, BTreeSet<AgentKey>>);
 
 impl ObjectsInUse {
     /// Whether pods can need an object of this kind.
-    pub(crate) fn may_have(kind: &Kind) -> bool {
+    pub fn may_have(kind: &Kind) -> bool {
         FIELDS.iter().any(|field| field.target == *kind && field.reader == ReadBy::Pods)
     }
 
     /// Finds the objects in use among `objects`. An optional object counts only for an agent that
     /// `is_changing`. For any other agent, deleting an optional object is an intended change.
-    pub(crate) fn among(objects: &[Arc<Object>], is_changing: impl Fn(&Object) -> bool) -> Self {
+    pub fn among(objects: &[Arc<Object>], is_changing: impl Fn(&Object) -> bool) -> Self {
         let by_key: BTreeMap<ObjectKey, &Arc<Object>> = objects.iter().map(|object| (object.key(), object)).collect();
         let mut found: BTreeMap<ObjectKey, BTreeSet<AgentKey>> = BTreeMap::new();
         for agent in objects.iter().filter(|object| object.is_of(&Kind::AGENT_RUNTIME)) {
@@ -46,19 +46,19 @@ impl ObjectsInUse {
     }
 
     /// Why an object cannot be deleted. `None`: it can.
-    pub(crate) fn why_kept(&self, key: &ObjectKey) -> Option<String> {
+    pub fn why_kept(&self, key: &ObjectKey) -> Option<String> {
         let agents: Vec<String> = self.0.get(key)?.iter().map(ToString::to_string).collect();
         Some(format!("it is in use by {}", agents.join(", ")))
     }
 }
 
 /// The objects that the pods of a deleted agent still read, because its Deployment outlives it.
-pub(crate) fn outliving(agent: &Object) -> impl Iterator<Item = ObjectKey> {
+pub fn outliving(agent: &Object) -> impl Iterator<Item = ObjectKey> {
     read_by_pods(agent, agent.namespace()).map(|it| it.key).filter(|_| adopts_objects(agent))
 }
 
 /// Releases the [`outliving`] objects that a plan would delete together with their agent.
-pub(crate) fn release_with_agents(plan: &mut SyncPlan, live: &[Arc<Object>]) {
+pub fn release_with_agents(plan: &mut SyncPlan, live: &[Arc<Object>]) {
     let live = BTreeMap::from_iter(live.iter().map(|object| (object.key(), object)));
     let needed = BTreeSet::from_iter(plan.deletes.iter().filter_map(|it| live.get(&it.0)).flat_map(|it| outliving(it)));
     let released = plan.deletes.extract_if(.., |(key, _)| needed.contains(key));

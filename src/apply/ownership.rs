@@ -19,25 +19,25 @@ use crate::object::{Object, ObjectKey};
 
 /// What is known of one source.
 #[derive(Clone, Debug)]
-pub(crate) struct SourceView<'a> {
-    pub(crate) source: &'a SourceName,
+pub struct SourceView<'a> {
+    pub source: &'a SourceName,
     /// The sources whose objects it takes over.
-    pub(crate) adopts_from: &'a [SourceName],
+    pub adopts_from: &'a [SourceName],
     /// Which objects it may apply.
-    pub(crate) rules: Cow<'a, Rules>,
+    pub rules: Cow<'a, Rules>,
     /// Its manifests. `None` before they are loaded.
-    pub(crate) desired: Option<&'a Desired>,
-    pub(crate) skipped: Option<&'a SkippedObjects>,
+    pub desired: Option<&'a Desired>,
+    pub skipped: Option<&'a SkippedObjects>,
     /// Whether the first attempt to load its manifests has ended, also with an error.
-    pub(crate) was_tried: bool,
+    pub was_tried: bool,
     /// Whether it follows the same branch as the source that is synced, and has loaded another
     /// commit. An object that the commit moves from one directory to the other may be missing here.
-    pub(crate) is_behind: bool,
+    pub is_behind: bool,
 }
 
 /// All sources, in the order of the settings.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct SourceViews<'a>(pub(crate) Vec<SourceView<'a>>);
+pub struct SourceViews<'a>(pub Vec<SourceView<'a>>);
 
 /// The owner of an object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -89,7 +89,7 @@ impl SourceView<'_> {
 
 impl<'a> SourceViews<'a> {
     /// The owner of an object. `tracked` is the owner that the live object names.
-    pub(crate) fn owner(&self, key: &ObjectKey, tracked: Option<&'a str>) -> ObjectOwner<'a> {
+    pub fn owner(&self, key: &ObjectKey, tracked: Option<&'a str>) -> ObjectOwner<'a> {
         let Some(tracked) = tracked else {
             for view in &self.0 {
                 match view.contains(key) {
@@ -117,7 +117,7 @@ impl<'a> SourceViews<'a> {
 
     /// Why `source`, which contains the object, must not apply it. `None` if it may, or if the
     /// owner is undecided.
-    pub(crate) fn refusal(&self, key: &ObjectKey, tracked: Option<&'a str>, source: &SourceName) -> Option<String> {
+    pub fn refusal(&self, key: &ObjectKey, tracked: Option<&'a str>, source: &SourceName) -> Option<String> {
         if tracked != Some(source.as_str())
             && let Some(why) = self.find(source.as_str()).and_then(|own| own.why_unbuilt(key))
         {
@@ -159,7 +159,7 @@ impl<'a> SourceViews<'a> {
 
     /// Why `source` must not take over an existing object that belongs to no source. `None` if it
     /// may.
-    pub(crate) fn adoption_refusal(&self, key: &ObjectKey, source: &SourceName) -> Option<String> {
+    pub fn adoption_refusal(&self, key: &ObjectKey, source: &SourceName) -> Option<String> {
         let adopts = self.find(source.as_str()).is_some_and(|own| own.rules.adopts(&key.kind));
         (!adopts).then(|| {
             let kind = KindRule::one(&key.kind);
@@ -168,14 +168,14 @@ impl<'a> SourceViews<'a> {
     }
 
     /// Whether `source` leaves an object to another tool.
-    pub(crate) fn skips(&self, key: &ObjectKey, source: &SourceName) -> bool {
+    pub fn skips(&self, key: &ObjectKey, source: &SourceName) -> bool {
         self.find(source.as_str()).is_some_and(|own| {
             own.rules.skips(&key.kind, &key.name) || own.skipped.is_some_and(|all| all.0.contains_key(key))
         })
     }
 
     /// Why `source` must not delete an object that is gone from its manifests. `None` if it may.
-    pub(crate) fn prune_refusal(&self, key: &ObjectKey, source: &SourceName) -> Option<String> {
+    pub fn prune_refusal(&self, key: &ObjectKey, source: &SourceName) -> Option<String> {
         if self.find(source.as_str()).is_some_and(|own| !own.may_apply(key)) {
             return Some(format!("the settings of source {source} no longer allow it"));
         }
@@ -198,7 +198,7 @@ impl<'a> SourceViews<'a> {
 
     /// Live objects whose source is no longer in the settings, and that no other source takes over,
     /// by source.
-    pub(crate) fn left_behind(&self, live: &[Arc<Object>]) -> BTreeMap<String, BTreeSet<ObjectKey>> {
+    pub fn left_behind(&self, live: &[Arc<Object>]) -> BTreeMap<String, BTreeSet<ObjectKey>> {
         let mut left: BTreeMap<String, BTreeSet<ObjectKey>> = BTreeMap::new();
         for object in live {
             let Some(owner) = tracked_by(object).filter(|owner| self.find(owner).is_none()) else { continue };

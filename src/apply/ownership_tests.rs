@@ -1,10 +1,13 @@
 //! Which source has an object, and who must keep away from it.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::api::names::{SOURCE_LABEL, TRACKING_ANNOTATION};
-use crate::apply::{ObjectOwner, Prune, SourceView, SourceViews, SyncPlan, plan_sync, tracked_by, tracking_id};
+use crate::apply::ownership::{SourceView, SourceViews};
+use crate::apply::plan::plan_sync;
+use crate::apply::{ObjectOwner, Prune, SyncPlan, tracked_by, tracking_id};
 use crate::ids::{SourceName, TreePath};
 use crate::manifest::{Desired, Namespaces, Rules};
 use crate::object::{Kind, Object, ObjectKey};
@@ -69,7 +72,15 @@ impl Source {
     fn view(&self) -> SourceView<'_> {
         let Self { name, adopts, rules, desired, was_tried, is_behind } = self;
         let desired = desired.as_ref();
-        SourceView { source: name, adopts_from: adopts, rules, desired, was_tried: *was_tried, is_behind: *is_behind }
+        SourceView {
+            source: name,
+            adopts_from: adopts,
+            rules: Cow::Borrowed(rules),
+            desired,
+            skipped: None,
+            was_tried: *was_tried,
+            is_behind: *is_behind,
+        }
     }
 }
 
@@ -222,7 +233,7 @@ fn plan(source: &str, desired: Option<Object>, sources: &[Source], live: Option<
     let live: Vec<_> = live.into_iter().map(Arc::new).collect();
     let nothing = imbl::OrdSet::new();
     let desired = desired.iter().map(|(key, object)| (key, Arc::new(object.clone())));
-    plan_sync(desired, &nothing, Prune::Allowed, &live, &[], &SourceName::new(source), &views(sources))
+    plan_sync(desired, &nothing, Prune::Allowed, &live, &[] as &[()], &SourceName::new(source), &views(sources))
 }
 
 #[test]

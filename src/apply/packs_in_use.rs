@@ -124,7 +124,7 @@ fn has_only_other_content(before: &Object, after: &Object) -> bool {
 
 /// Whether a PromptPack has the same version, and names another ConfigMap. A generator of kustomize
 /// does that after each edit of a file. Its spec is immutable, so it has to be created again.
-pub(crate) fn has_other_config_map(before: &Object, after: &Object) -> bool {
+pub fn has_other_config_map(before: &Object, after: &Object) -> bool {
     before.is_of(&Kind::PROMPT_PACK)
         && ["/spec/packName", "/spec/version"].iter().all(|field| before.at(field) == after.at(field))
         && !is_same_version(before, after)
@@ -173,7 +173,7 @@ pub fn publish_command(directory: &TreePath) -> String {
 ///
 /// `live` are the live objects that the plan changes, and the agents, PromptPacks, Providers and
 /// ToolRegistries beside them. `command` makes a new version.
-pub(crate) fn refuse_pack_edits(plan: &mut SyncPlan, live: &[Arc<Object>], command: Option<&str>) {
+pub fn refuse_pack_edits(plan: &mut SyncPlan, live: &[Arc<Object>], command: Option<&str>) {
     let deleted: BTreeSet<&ObjectKey> = plan.deletes.iter().map(|(key, _)| key).collect();
     let staying = live.iter().filter(|object| !object.is_of(&Kind::AGENT_RUNTIME) || !deleted.contains(&object.key()));
     let staying: Vec<Arc<Object>> = staying.cloned().collect();

@@ -120,7 +120,7 @@ impl SyncPlan {
 }
 
 /// Fields of objects in git that the rollouts of one agent set.
-pub(crate) trait KeptFields {
+pub trait KeptFields {
     /// Whether objects of this kind can have such fields.
     fn are_in(kind: &Kind) -> bool;
 
@@ -133,7 +133,7 @@ pub(crate) trait KeptFields {
 /// `desired` are valid objects of the source, and `invalid` all objects with an invalid manifest.
 /// `live` are the live objects with the keys of `desired`, and those that may have to be deleted.
 /// `rollouts` are the fields that rollouts may have set.
-pub(crate) fn plan_sync<'a>(
+pub fn plan_sync<'a>(
     desired: impl IntoIterator<Item = (&'a ObjectKey, Arc<Object>)>,
     invalid: &OrdSet<ObjectKey>,
     prune: Prune,

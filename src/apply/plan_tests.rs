@@ -1,15 +1,18 @@
 //! What a sync applies, deletes and leaves alone.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde_json::json;
 
 use crate::api::names::{SOURCE_LABEL, TRACKING_ANNOTATION};
-use crate::apply::{Prune, SourceView, SourceViews, SyncPlan, plan_sync};
+use crate::apply::ownership::{SourceView, SourceViews};
+use crate::apply::plan::plan_sync;
+use crate::apply::{Prune, SyncPlan};
 use crate::cluster::simulated::managed_fields;
 use crate::ids::{SourceName, Uid};
-use crate::manifest::{Desired, Rules};
+use crate::manifest::Rules;
 use crate::object::{Expect, FieldManager, Kind, Object, ObjectKey, Part};
 
 fn source() -> SourceName {
@@ -54,12 +57,13 @@ fn plan_with(prune: Prune, desired: Vec<Object>, invalid: &[ObjectKey], live: Ve
     let view = SourceView {
         source: &source,
         adopts_from: &[],
-        rules: &rules,
+        rules: Cow::Borrowed(&rules),
+        skipped: None,
         desired: None,
         was_tried: true,
         is_behind: false,
     };
-    plan_sync(desired, &invalid, prune, &live, &[], &source, &SourceViews(vec![view]))
+    plan_sync(desired, &invalid, prune, &live, &[] as &[()], &source, &SourceViews(vec![view]))
 }
 
 #[test]
@@ -116,9 +120,9 @@ fn an_object_that_is_gone_from_git_is_deleted_by_its_uid() {
 
 #[test]
 fn an_object_with_another_api_version_in_git_is_not_deleted() {
-    let mut plan = plan(vec![], &[], vec![applied(Kind::CONFIG_MAP, "a"), applied(Kind::CONFIG_MAP, "b")]);
     let other_version = Kind { version: "v2".into(), ..Kind::CONFIG_MAP };
-    plan.keep_other_versions(&Desired { invalid: imbl::OrdSet::unit(key(other_version, "a")), ..Desired::default() });
+    let plan =
+        plan(vec![], &[key(other_version, "a")], vec![applied(Kind::CONFIG_MAP, "a"), applied(Kind::CONFIG_MAP, "b")]);
     assert_eq!(plan.deletes, [(key(Kind::CONFIG_MAP, "b"), Uid::new("uid-b"))]);
 }
 
@@ -190,4 +194,13 @@ fn an_object_that_was_changed_is_applied_again() {
     unmarked.set(&["metadata", "annotations"], json!({}));
     let desired = vec![manifest(Kind::CONFIG_MAP, "a"), manifest(Kind::CONFIG_MAP, "b")];
     assert_eq!(plan(desired, &[], vec![changed, unmarked]).applies.len(), 2);
+}
+
+/// No rollout keeps a field.
+impl crate::apply::plan::KeptFields for () {
+    fn are_in(_: &Kind) -> bool {
+        false
+    }
+
+    fn keep(&self, _: &mut Object, _: &Object) {}
 }

@@ -29,7 +29,7 @@ impl<'a> FieldOwners<'a> {
 }
 
 /// One patch with the effect of both writes. `None`: no fields are taken over before `write`.
-pub(crate) fn as_one_patch(live: &Object, write: &Apply) -> Option<MergePatch> {
+pub fn as_one_patch(live: &Object, write: &Apply) -> Option<MergePatch> {
     let (mut taken, desired) = (live.clone(), &write.object);
     taken.merge(&match write.manager {
         FieldManager::Sync => take_earlier_fields(live)?,

@@ -9,7 +9,7 @@ use crate::object::Object;
 impl<'a> SourceViews<'a> {
     /// A RolloutAnalysis, its tests or its judge with the content that it has in git, if a source
     /// contains it. An edit of the live object could let a candidate pass.
-    pub(crate) fn trusted(&self, live: Arc<Object>) -> Result<Arc<Object>, String> {
+    pub fn trusted(&self, live: Arc<Object>) -> Result<Arc<Object>, String> {
         let (key, name) = (live.key(), live.name());
         let kind = &key.kind.kind;
         let loaded = self.0.iter().filter_map(|view| Some((view.source, view.desired?)));
@@ -35,7 +35,7 @@ impl<'a> SourceViews<'a> {
     ///
     /// Only the source that owns the agent can allow them. An agent that was applied by hand gets
     /// none, because another source could take it over, and give their rights to another image.
-    pub(crate) fn trusted_accounts(&self, live: &Object, managing: Option<&SourceName>) -> Option<&[String]> {
+    pub fn trusted_accounts(&self, live: &Object, managing: Option<&SourceName>) -> Option<&[String]> {
         let owner = match managing {
             Some(managing) => self.0.iter().find(|view| view.source == managing),
             None => self.unloaded_owner(live).filter(|owner| owner.rules.grants_namespace(live.namespace())),

@@ -53,28 +53,28 @@ const MAX_DOCUMENTS: usize = 50;
 const MAX_NAMED_KEYS: usize = 3;
 
 /// What the cluster shows about the app whose version has failed.
-pub(crate) struct FailedApp {
+pub struct FailedApp {
     pub(super) change: LiveChange,
     /// Its Deployment, its Service, its release, and the objects that either version uses.
-    pub(crate) objects: BTreeSet<ObjectKey>,
+    pub objects: BTreeSet<ObjectKey>,
     /// The files outside of `revertPaths` that have changed since its tool's last passed check.
     /// `None`: the tool does not wait for the verdict.
-    pub(crate) held: Option<BTreeSet<TreePath>>,
+    pub held: Option<BTreeSet<TreePath>>,
     /// What the guilty commits change in manifests outside of `revertPaths`.
-    pub(crate) elsewhere: Vec<PathCommit>,
+    pub elsewhere: Vec<PathCommit>,
     /// Why the failure does not justify a revert, whatever the edits are.
-    pub(crate) doubt: Option<String>,
+    pub doubt: Option<String>,
     /// Whether its tests have included the other workloads, so that their edits must not stay.
-    pub(crate) is_only_proposed: bool,
+    pub is_only_proposed: bool,
     /// Whether the pods of another tool have failed. Serin does not know how a sibling's differ.
-    pub(crate) is_of_other_pods: bool,
+    pub is_of_other_pods: bool,
     /// Whether a checksum shows that a Secret has changed too.
     has_other_secrets: bool,
 }
 
 impl FailedApp {
     /// What the two versions of a `deployment` show.
-    pub(crate) fn new(deployment: &ObjectKey, stable: &Version, failed: &Version, change: LiveChange) -> Self {
+    pub fn new(deployment: &ObjectKey, stable: &Version, failed: &Version, change: LiveChange) -> Self {
         let mut objects = BTreeSet::from([deployment.clone()]);
         for version in [stable, failed] {
             let mut object = Object::bare(deployment);
@@ -93,7 +93,7 @@ impl FailedApp {
         }
     }
 
-    pub(crate) fn change(&self) -> &LiveChange {
+    pub fn change(&self) -> &LiveChange {
         &self.change
     }
 
@@ -109,17 +109,17 @@ impl FailedApp {
 }
 
 /// The revert of the guilty commits within `revertPaths`.
-pub(crate) struct PlannedRevert {
+pub struct PlannedRevert {
     files: BTreeMap<TreePath, FileChange>,
     /// The other workloads whose edits stay, with their files.
-    pub(crate) kept: Vec<String>,
+    pub kept: Vec<String>,
     /// Why a person has to review it.
-    pub(crate) doubt: Option<String>,
+    pub doubt: Option<String>,
 }
 
 impl GuiltyCommits {
     /// `outside` has the files that they change outside of `revertPaths`, if these are known.
-    pub(crate) fn plan_revert(&self, app: &FailedApp, outside: Option<&BTreeSet<TreePath>>) -> PlannedRevert {
+    pub fn plan_revert(&self, app: &FailedApp, outside: Option<&BTreeSet<TreePath>>) -> PlannedRevert {
         let outside = match outside {
             Some(files) => Vec::from_iter(files.iter().filter(|file| is_applied(file)).map(TreePath::as_str)),
             None => vec!["unknown files (the repository is too large to compare)"],
@@ -328,12 +328,12 @@ impl PlannedRevert {
         Some(())
     }
 
-    pub(crate) fn files(&self) -> impl Iterator<Item = &TreePath> {
+    pub fn files(&self) -> impl Iterator<Item = &TreePath> {
         self.files.keys()
     }
 
     /// The new texts for its [`Self::files`] as they are `now`, or a file with a conflict.
-    pub(crate) fn apply(&self, now: &BTreeMap<TreePath, FileText>) -> Result<BTreeMap<TreePath, FileText>, &TreePath> {
+    pub fn apply(&self, now: &BTreeMap<TreePath, FileText>) -> Result<BTreeMap<TreePath, FileText>, &TreePath> {
         undo_all(&self.files, now)
     }
 
@@ -355,7 +355,7 @@ impl PlannedRevert {
     }
 
     /// Whether it may undo the `change` that one of its commits has made in another agent.
-    pub(crate) fn may_undo(&self, change: &LiveChange) -> bool {
+    pub fn may_undo(&self, change: &LiveChange) -> bool {
         self.doubt.is_some() || edits_in(&self.files).iter().any(|edit| change.overlap(edit) > 0)
     }
 }

@@ -13,14 +13,14 @@ pub(super) const MAX_FILES: usize = 100;
 pub(super) const MAX_FILE_BYTES: u64 = 1 << 20;
 const MAX_COMMIT_BYTES: usize = 4 << 20;
 
-pub(crate) struct ChangedPaths<'a> {
-    pub(crate) repository: &'a dyn Repository,
-    pub(crate) paths: &'a [TreePath],
+pub struct ChangedPaths<'a> {
+    pub repository: &'a dyn Repository,
+    pub paths: &'a [TreePath],
 }
 
 impl ChangedPaths<'_> {
     /// The wanted files that differ between two commits.
-    pub(crate) async fn between(
+    pub async fn between(
         &self,
         before: &CommitSha,
         commit: &CommitSha,
@@ -50,7 +50,7 @@ impl ChangedPaths<'_> {
     }
 
     /// All files that differ between two commits, without their content.
-    pub(crate) async fn blobs_between(
+    pub async fn blobs_between(
         &self,
         before: &CommitSha,
         commit: &CommitSha,
@@ -63,7 +63,7 @@ impl ChangedPaths<'_> {
     }
 
     /// A symbolic link or a submodule that `commit` changes. Serin cannot write these.
-    pub(crate) async fn changed_link(
+    pub async fn changed_link(
         &self,
         parent: &CommitSha,
         commit: &CommitSha,
@@ -79,7 +79,7 @@ impl ChangedPaths<'_> {
         Ok(None)
     }
 
-    pub(crate) async fn files(&self, commit: &CommitSha) -> Result<Snapshot, RepositoryError> {
+    pub async fn files(&self, commit: &CommitSha) -> Result<Snapshot, RepositoryError> {
         let mut all = Snapshot { commit: commit.clone(), files: OrdMap::new(), skipped: BTreeMap::new() };
         for path in self.paths {
             if let Some(blob) = self.repository.blob_at(commit, path).await? {

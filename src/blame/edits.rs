@@ -18,59 +18,59 @@ use crate::object::fields::changed_leaves;
 const DOCUMENTATION: [&str; 6] = ["README", "CHANGELOG", "LICENSE", "NOTES.txt", "UPGRADING", "values.schema.json"];
 
 /// The content of a file. `None`: the file does not exist.
-pub(crate) type FileText = Option<Arc<[u8]>>;
+pub type FileText = Option<Arc<[u8]>>;
 
 #[derive(Clone, Default)]
-pub(crate) struct FileChange<Content = FileText> {
-    pub(crate) before: Content,
-    pub(crate) after: Content,
+pub struct FileChange<Content = FileText> {
+    pub before: Content,
+    pub after: Content,
 }
 
 /// A commit that changes `revertPaths`.
-pub(crate) struct PathCommit {
-    pub(crate) commit: CommitSha,
+pub struct PathCommit {
+    pub commit: CommitSha,
     /// `None`: the changed files are too many or too large.
-    pub(crate) files: Option<BTreeMap<TreePath, FileChange>>,
+    pub files: Option<BTreeMap<TreePath, FileChange>>,
 }
 
 impl PathCommit {
-    pub(crate) fn edits(&self) -> Vec<CommitEdit> {
+    pub fn edits(&self) -> Vec<CommitEdit> {
         self.files.as_ref().map(edits_in).unwrap_or_default()
     }
 }
 
 /// Identifies a YAML document in its file. The names are empty unless it is a Kubernetes object.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct DocumentName {
-    pub(crate) kind: String,
-    pub(crate) namespace: String,
-    pub(crate) name: String,
+pub struct DocumentName {
+    pub kind: String,
+    pub namespace: String,
+    pub name: String,
     /// How many earlier documents have the same names.
     repetition: usize,
 }
 
 impl DocumentName {
     /// Ignores the namespace, which a tool can set.
-    pub(crate) fn is(&self, object: &ObjectKey) -> bool {
+    pub fn is(&self, object: &ObjectKey) -> bool {
         object.kind.kind == self.kind && object.name == self.name
     }
 }
 
 /// Edits of the same value in different commits have the same place.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct EditPlace {
-    pub(crate) file: TreePath,
-    pub(crate) document: DocumentName,
+pub struct EditPlace {
+    pub file: TreePath,
+    pub document: DocumentName,
     /// The keys, and the names of list items. Empty for a file that is not YAML.
-    pub(crate) keys: Vec<String>,
+    pub keys: Vec<String>,
 }
 
 /// One changed value. A list without names and a text are each one value. Null: it is missing.
 #[derive(Clone, PartialEq)]
-pub(crate) struct CommitEdit {
-    pub(crate) place: EditPlace,
-    pub(crate) old: Value,
-    pub(crate) new: Value,
+pub struct CommitEdit {
+    pub place: EditPlace,
+    pub old: Value,
+    pub new: Value,
 }
 
 impl CommitEdit {
@@ -231,12 +231,12 @@ pub(super) fn is_template(file: &TreePath) -> bool {
     file.as_str().split('/').any(|part| part == "templates")
 }
 
-pub(crate) fn is_documentation(file: &TreePath) -> bool {
+pub fn is_documentation(file: &TreePath) -> bool {
     DOCUMENTATION.iter().any(|start| file_name(file).starts_with(start))
 }
 
 /// SOPS authenticates the whole file, so a mix of two versions cannot be decrypted.
-pub(crate) fn is_encrypted(text: &[u8]) -> bool {
+pub fn is_encrypted(text: &[u8]) -> bool {
     const MARK: &[u8] = b"ENC[AES256_GCM,";
     text.windows(MARK.len()).any(|window| window == MARK)
 }

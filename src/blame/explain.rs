@@ -28,24 +28,24 @@ const SIBLING_KINDS: [&str; 4] = ["ConfigMap", "Deployment", "Secret", "Stateful
 const CREDENTIAL_WORDS: [&str; 5] = ["key", "password", "secret", "secrets", "token"];
 
 /// The commits that Serin blames, and how well they explain the version.
-pub(crate) struct BlamedCause {
-    pub(crate) guilty: GuiltyCommits,
-    pub(crate) rivals: Rivals,
+pub struct BlamedCause {
+    pub guilty: GuiltyCommits,
+    pub rivals: Rivals,
     /// Whether each difference shows in their edits.
-    pub(crate) is_traced: bool,
+    pub is_traced: bool,
 }
 
 /// No commit can be blamed.
 #[derive(Debug)]
-pub(crate) struct Suspects {
-    pub(crate) commits: Vec<CommitSha>,
-    pub(crate) message: String,
+pub struct Suspects {
+    pub commits: Vec<CommitSha>,
+    pub message: String,
 }
 
 #[derive(Default)]
-pub(crate) struct Rivals {
+pub struct Rivals {
     /// Newest first, and those to `revertPaths` before the others.
-    pub(crate) commits: Vec<CommitSha>,
+    pub commits: Vec<CommitSha>,
     /// Their files outside of `revertPaths`.
     files: BTreeSet<TreePath>,
     /// One of these files whose new values the pods have.
@@ -58,15 +58,15 @@ pub(crate) struct Rivals {
 
 /// What has changed outside of `revertPaths`, and can explain a difference.
 #[derive(Default)]
-pub(crate) struct OutsideChanges {
-    pub(crate) edits: Vec<CommitEdit>,
+pub struct OutsideChanges {
+    pub edits: Vec<CommitEdit>,
     /// The recent commits to the files of these edits.
-    pub(crate) history: PathHistory,
+    pub history: PathHistory,
     /// Whether some files that the app may read are too many or too large.
-    pub(crate) is_unread: bool,
+    pub is_unread: bool,
 }
 
-pub(crate) struct RivalRules<'a> {
+pub struct RivalRules<'a> {
     app: &'a FailedApp,
     inputs: &'a AppInputs,
     blamed: Vec<CommitEdit>,
@@ -76,18 +76,18 @@ pub(crate) struct RivalRules<'a> {
 }
 
 impl<'a> RivalRules<'a> {
-    pub(crate) fn new(app: &'a FailedApp, inputs: &'a AppInputs, guilty: Option<&GuiltyCommits>) -> Self {
+    pub fn new(app: &'a FailedApp, inputs: &'a AppInputs, guilty: Option<&GuiltyCommits>) -> Self {
         let blamed = guilty.map(|guilty| edits_in(&guilty.files)).unwrap_or_default();
         let untraced = app.change.without(&blamed);
         Self { app, inputs, blamed, untraced, lacks_evidence: guilty.is_none_or(|guilty| guilty.is_inferred) }
     }
 
-    pub(crate) fn is_traced(&self) -> bool {
+    pub fn is_traced(&self) -> bool {
         self.untraced.is_empty() && !self.lacks_evidence && !self.app.is_of_other_pods
     }
 
     /// Whether an `edit` that is not blamed can explain a difference.
-    pub(crate) fn is_rival(&self, edit: &CommitEdit) -> bool {
+    pub fn is_rival(&self, edit: &CommitEdit) -> bool {
         let is_shown = self.app.change.overlap(edit) > 0;
         if is_shown && self.untraced.is_touched_by(edit) {
             return true;
@@ -139,7 +139,7 @@ impl<'a> RivalRules<'a> {
     }
 
     /// `finding` is the result of [`PathHistory::blame`].
-    pub(crate) fn judge(
+    pub fn judge(
         &self,
         finding: Result<GuiltyCommits, Vec<CommitSha>>,
         history: &PathHistory,
@@ -185,18 +185,18 @@ impl<'a> RivalRules<'a> {
 
 impl BlamedCause {
     /// Whether the revert is known to restore the good version's image and ConfigMaps.
-    pub(crate) fn restores_version(&self, app: &FailedApp) -> bool {
+    pub fn restores_version(&self, app: &FailedApp) -> bool {
         self.rivals.is_empty() && (self.guilty.is_inferred || app.change.has_subject_from(&self.guilty.evidence))
     }
 }
 
 impl Rivals {
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.commits.is_empty() && self.files.is_empty() && self.foreign.is_empty() && !self.is_unread
     }
 
     /// Why a person has to decide about the revert of the `blamed` commits.
-    pub(crate) fn doubt(&self, blamed: &[CommitSha]) -> Option<String> {
+    pub fn doubt(&self, blamed: &[CommitSha]) -> Option<String> {
         let mut causes = Vec::new();
         match (self.commits.is_empty(), self.files.is_empty()) {
             (true, true) => {}

@@ -42,7 +42,7 @@ pub(super) fn may_be_deployed(file: &TreePath) -> bool {
 }
 
 /// Whether a file outside of `revertPaths` can define a name that the app uses.
-pub(crate) fn may_define_names(file: &TreePath) -> bool {
+pub fn may_define_names(file: &TreePath) -> bool {
     may_be_deployed(file) && [".gotmpl", ".yaml", ".yml"].iter().any(|end| file.as_str().ends_with(end))
 }
 

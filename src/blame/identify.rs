@@ -26,28 +26,28 @@ type Finding = Result<Ages, Ages>;
 
 /// The recent commits that change `revertPaths`, newest first.
 #[derive(Default)]
-pub(crate) struct PathHistory {
-    pub(crate) commits: Vec<PathCommit>,
+pub struct PathHistory {
+    pub commits: Vec<PathCommit>,
     /// The commits after stable that may have made the version.
-    pub(crate) possible: Range<usize>,
+    pub possible: Range<usize>,
     /// The commits that the tool has applied since the Deployment had the stable version.
-    pub(crate) deployed: Range<usize>,
+    pub deployed: Range<usize>,
     /// The same, or all that it may have applied if it reports no commit.
-    pub(crate) released: Range<usize>,
+    pub released: Range<usize>,
     /// The newest commit that existed when the version appeared.
-    pub(crate) appeared: usize,
+    pub appeared: usize,
     /// The revisions that it has applied since then, and that are no commits of the branch.
-    pub(crate) foreign: Vec<String>,
+    pub foreign: Vec<String>,
 }
 
 /// The commits that have made a version.
-pub(crate) struct GuiltyCommits {
+pub struct GuiltyCommits {
     /// The index of the newest one.
     pub(super) age: usize,
     /// Newest first.
-    pub(crate) commits: Vec<CommitSha>,
+    pub commits: Vec<CommitSha>,
     /// The same without the reverted commits and their reverts.
-    pub(crate) lasting: Vec<CommitSha>,
+    pub lasting: Vec<CommitSha>,
     /// Each file without and with them.
     pub(super) files: BTreeMap<TreePath, FileChange>,
     /// Their edits that show in the pods, or else all of them.
@@ -55,13 +55,13 @@ pub(crate) struct GuiltyCommits {
     /// Their files that nothing reads.
     pub(super) unread: BTreeSet<TreePath>,
     /// Whether only their place in the history links them to the version.
-    pub(crate) is_inferred: bool,
-    pub(crate) succession: Succession,
+    pub is_inferred: bool,
+    pub succession: Succession,
 }
 
 /// What several guilty commits have to do with each other.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Succession {
+pub enum Succession {
     /// The failed version has a part of each.
     Combined,
     /// The newest has replaced the values of the others.
@@ -79,7 +79,7 @@ struct EditRun {
 
 impl PathHistory {
     /// The commits behind a `change`, or the suspects.
-    pub(crate) fn blame(&self, change: &LiveChange, inputs: &AppInputs) -> Result<GuiltyCommits, Vec<CommitSha>> {
+    pub fn blame(&self, change: &LiveChange, inputs: &AppInputs) -> Result<GuiltyCommits, Vec<CommitSha>> {
         // A value that only an unread file has shows that something unknown renders the app.
         let all = AppInputs::all();
         let by_values = [inputs, &all].into_iter().find_map(|inputs| Some((self.by_values(change, inputs)?, inputs)));
@@ -91,12 +91,7 @@ impl PathHistory {
     }
 
     /// Some of the `guilty` commits. `None`: they cannot be reverted without the others.
-    pub(crate) fn part_of(
-        &self,
-        guilty: &GuiltyCommits,
-        part: &[CommitSha],
-        change: &LiveChange,
-    ) -> Option<GuiltyCommits> {
+    pub fn part_of(&self, guilty: &GuiltyCommits, part: &[CommitSha], change: &LiveChange) -> Option<GuiltyCommits> {
         let ages = Ages::from_iter((0..self.commits.len()).filter(|age| part.contains(&self.commits[*age].commit)));
         let part = self.guilty(&ages, change, &AppInputs::all())?;
         let can_undo = |(file, own): (&TreePath, &FileChange)| {

@@ -21,14 +21,14 @@ const CHART_PARTS: [&str; 8] =
 const MAX_EMBEDDED_FILES: usize = 1000;
 
 /// The files of a commit.
-pub(crate) struct InputSearch<'a> {
+pub struct InputSearch<'a> {
     repository: &'a dyn Repository,
     /// Empty if the repository is too large to list.
     tree: Snapshot,
 }
 
 impl<'a> InputSearch<'a> {
-    pub(crate) async fn at(repository: &'a dyn Repository, commit: &CommitSha) -> Result<Self, RepositoryError> {
+    pub async fn at(repository: &'a dyn Repository, commit: &CommitSha) -> Result<Self, RepositoryError> {
         let tree = match (ChangedPaths { repository, paths: &[TreePath::new("")] }).files(commit).await {
             Err(RepositoryError::TooLarge { .. }) => ChangedPaths { repository, paths: &[] }.files(commit).await,
             tree => tree,
@@ -38,7 +38,7 @@ impl<'a> InputSearch<'a> {
 
     /// The inputs of the app with these `revertPaths`, and with this Application, Kustomization or
     /// HelmRelease.
-    pub(crate) async fn inputs(
+    pub async fn inputs(
         &self,
         revert_paths: &[TreePath],
         release: Option<ToolStatus<'_>>,
@@ -74,7 +74,7 @@ impl<'a> InputSearch<'a> {
     }
 
     /// The names of the Deployments and StatefulSets in the manifests among these `inputs`.
-    pub(crate) async fn workloads(&self, inputs: &AppInputs) -> Result<BTreeSet<String>, RepositoryError> {
+    pub async fn workloads(&self, inputs: &AppInputs) -> Result<BTreeSet<String>, RepositoryError> {
         let paths = inputs.named.iter().chain(&inputs.directories);
         let files = BTreeSet::from_iter(paths.flat_map(|path| self.files_in(path)).filter(|file| is_manifest(file)));
         let mut names = BTreeSet::new();

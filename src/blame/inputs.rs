@@ -10,7 +10,7 @@ use crate::ids::TreePath;
 use crate::render::resolve;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum FileRole {
+pub enum FileRole {
     /// The app is rendered from it.
     Input,
     /// Nothing names it, but the tool may read it, as with `helm upgrade --values`.
@@ -22,7 +22,7 @@ pub(crate) enum FileRole {
 }
 
 #[derive(Default)]
-pub(crate) struct AppInputs {
+pub struct AppInputs {
     /// The files and directories that the app's release, charts and kustomizations name.
     pub(super) named: BTreeSet<TreePath>,
     /// The directories whose manifests and values count. They include `revertPaths`.
@@ -35,16 +35,16 @@ pub(crate) struct AppInputs {
 
 impl AppInputs {
     /// Takes each file for an input.
-    pub(crate) fn all() -> Self {
+    pub fn all() -> Self {
         Self { named: [TreePath::new("")].into(), ..Self::default() }
     }
 
     /// For a release whose own spec has changed. A parent can render that from any file.
-    pub(crate) fn with_unknown_parent(self) -> Self {
+    pub fn with_unknown_parent(self) -> Self {
         Self { is_complete: false, other_charts: BTreeSet::new(), ..self }
     }
 
-    pub(crate) fn role(&self, file: &TreePath) -> FileRole {
+    pub fn role(&self, file: &TreePath) -> FileRole {
         let is_in = |paths: &BTreeSet<TreePath>| paths.iter().any(|path| path.overlaps(file));
         if is_in(&self.named) && !self.is_chart_test(file) || self.named.contains(file) {
             return FileRole::Input;

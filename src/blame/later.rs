@@ -16,12 +16,12 @@ const SHORT_HASH_CHARS: usize = 7;
 
 impl PathHistory {
     /// Whether the branch no longer has the failed values. A person may keep the other edits.
-    pub(crate) fn is_undone(&self, guilty: &GuiltyCommits) -> bool {
+    pub fn is_undone(&self, guilty: &GuiltyCommits) -> bool {
         self.is_undone_at(0, guilty)
     }
 
     /// Whether the tip has another value in place of one of the failed values.
-    pub(crate) fn has_changed(&self, guilty: &GuiltyCommits) -> bool {
+    pub fn has_changed(&self, guilty: &GuiltyCommits) -> bool {
         let since = self.edits_since(0, guilty);
         guilty.evidence.iter().any(|edit| since.iter().any(|later| later.place == edit.place))
     }
@@ -43,7 +43,7 @@ impl PathHistory {
     }
 
     /// One of several commits behind a `change` that was undone after the version had `appeared`.
-    pub(crate) fn undone_part(&self, change: &LiveChange, appeared: &CommitSha) -> Option<CommitSha> {
+    pub fn undone_part(&self, change: &LiveChange, appeared: &CommitSha) -> Option<CommitSha> {
         let appeared = self.commits.iter().position(|known| known.commit == *appeared)?;
         self.possible.clone().filter(|age| *age >= appeared).find_map(|age| {
             let commit = &self.commits[age];
@@ -62,20 +62,20 @@ impl PathHistory {
     }
 
     /// Whether the failed values have come back after a revert.
-    pub(crate) fn has_returned(&self, guilty: &GuiltyCommits) -> bool {
+    pub fn has_returned(&self, guilty: &GuiltyCommits) -> bool {
         let has_evidence = |edits: &Vec<CommitEdit>| guilty.evidence.iter().all(|edit| edits.contains(edit));
         let repeats = self.commits.iter().map(PathCommit::edits).filter(has_evidence).count();
         repeats > MAX_REPEATS || (1..guilty.age).any(|age| self.is_undone_at(age, guilty))
     }
 
     /// Whether a later commit has restored each value of this one.
-    pub(crate) fn is_reverted(&self, commit: &CommitSha) -> bool {
+    pub fn is_reverted(&self, commit: &CommitSha) -> bool {
         let Some(age) = self.commits.iter().position(|known| known.commit == *commit) else { return false };
         self.commits[..age].iter().any(|later| later.undoes(&self.commits[age]))
     }
 
     /// Whether a `commit` sets the same values as an `earlier` one, and no others.
-    pub(crate) fn repeats(&self, commit: &CommitSha, earlier: &CommitSha) -> bool {
+    pub fn repeats(&self, commit: &CommitSha, earlier: &CommitSha) -> bool {
         let values = |commit: &CommitSha| {
             let edits = self.commits.iter().find(|known| known.commit == *commit).map(PathCommit::edits);
             Vec::from_iter(edits.into_iter().flatten().map(|edit| (edit.place, edit.new)))
@@ -85,7 +85,7 @@ impl PathHistory {
     }
 
     /// The first commit that restores a value which the newest `possible` commit has changed.
-    pub(crate) fn first_revert(&self) -> Option<&CommitSha> {
+    pub fn first_revert(&self) -> Option<&CommitSha> {
         let possible = Vec::from_iter(self.possible.clone().map(|age| self.commits[age].edits()));
         let newest = possible.first()?;
         let restores = |later: &CommitEdit| {
@@ -99,12 +99,12 @@ impl PathHistory {
 
 impl PathCommit {
     /// Whether it restores each value that an `earlier` commit has changed.
-    pub(crate) fn undoes(&self, earlier: &Self) -> bool {
+    pub fn undoes(&self, earlier: &Self) -> bool {
         self.changes_each_value_of(earlier, CommitEdit::is_undone_by)
     }
 
     /// Whether it restores or overwrites each of them.
-    pub(crate) fn replaces(&self, earlier: &Self) -> bool {
+    pub fn replaces(&self, earlier: &Self) -> bool {
         self.changes_each_value_of(earlier, |edit, later| {
             edit.is_undone_by(later) || edit.is_scalar() && later.iter().any(|later| later.place == edit.place)
         })
@@ -119,7 +119,7 @@ impl PathCommit {
 
 /// Whether a `message` has the hash or the subject of a `rollback` of this agent, in any format.
 /// Only that tells a retry from an image automation, which pushes the same content.
-pub(crate) fn cites_rollback(message: &str, rollback: &CommitSha, of_rollback: &str, agent: &AgentKey) -> bool {
+pub fn cites_rollback(message: &str, rollback: &CommitSha, of_rollback: &str, agent: &AgentKey) -> bool {
     let agent = agent.to_string();
     let Some(subject) = of_rollback.lines().find(|line| line.split_whitespace().any(|word| word == agent)) else {
         return false;

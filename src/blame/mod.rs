@@ -30,17 +30,17 @@ mod later;
 mod names;
 mod overrides;
 #[cfg(test)]
-pub(crate) mod tests;
+pub mod tests;
 mod undo;
 mod words;
 
-pub(crate) use attribute::{FailedApp, PlannedRevert};
-pub(crate) use commits::ChangedPaths;
-pub(crate) use edits::{CommitEdit, FileChange, FileText, PathCommit, is_documentation, is_encrypted};
-pub(crate) use explain::{BlamedCause, OutsideChanges, RivalRules, Suspects};
-pub(crate) use files::may_define_names;
-pub(crate) use identify::{GuiltyCommits, PathHistory, Succession};
-pub(crate) use input_search::InputSearch;
-pub(crate) use inputs::{AppInputs, FileRole};
-pub(crate) use later::cites_rollback;
-pub(crate) use words::LiveChange;
+pub use attribute::{FailedApp, PlannedRevert};
+pub use commits::ChangedPaths;
+pub use edits::{CommitEdit, FileChange, FileText, PathCommit, is_documentation, is_encrypted};
+pub use explain::{BlamedCause, OutsideChanges, RivalRules, Suspects};
+pub use files::may_define_names;
+pub use identify::{GuiltyCommits, PathHistory, Succession};
+pub use input_search::InputSearch;
+pub use inputs::{AppInputs, FileRole};
+pub use later::cites_rollback;
+pub use words::LiveChange;

@@ -15,7 +15,7 @@ use crate::text::{inert, some_of};
 impl PathHistory {
     /// Names the overrides of a `release` that explain a `change`, and that no commit has set.
     /// Their values can be secret.
-    pub(crate) fn overrides_behind(&self, change: &LiveChange, release: &Object) -> Option<String> {
+    pub fn overrides_behind(&self, change: &LiveChange, release: &Object) -> Option<String> {
         let mut names = BTreeSet::new();
         for ParameterOverride { name, value } in ToolStatus(release).overrides() {
             let keys = name.split('.').map(str::to_owned).collect();

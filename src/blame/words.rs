@@ -169,7 +169,7 @@ impl UntracedChange<'_> {
 
 /// What differs between two versions in the cluster. Its words can be secret.
 #[derive(Default)]
-pub(crate) struct LiveChange {
+pub struct LiveChange {
     values: Vec<LiveValue>,
     changed: WordChange,
     /// All words of the changed values and of their keys, before and after.
@@ -184,7 +184,7 @@ pub(crate) struct LiveChange {
 
 impl LiveChange {
     /// `config_maps` has the content of both versions.
-    pub(crate) fn between(stable: &Version, failed: &Version, config_maps: &[Arc<Object>]) -> Self {
+    pub fn between(stable: &Version, failed: &Version, config_maps: &[Arc<Object>]) -> Self {
         let fields = |version: &Version| {
             let items = version.content().into_iter().flat_map(|content| &content.items);
             let data = Value::from_iter(items.filter_map(|item| {

@@ -22,7 +22,7 @@ use crate::report::status::AgentStatus;
 use crate::rollout::PhaseName;
 use crate::settings::{Environment, GivenSettings};
 
-pub(crate) const EXAMPLES: &str = "\
+pub const EXAMPLES: &str = "\
 Examples:
   serin abort shop/bot
   serin abort shop/bot --in-cluster
@@ -49,7 +49,7 @@ pub fn run(args: &CommitArgs, given: &GivenSettings, environment: &Environment) 
 
 /// Flags of `serin abort`.
 #[derive(Debug, clap::Args)]
-pub(crate) struct AbortArgs {
+pub struct AbortArgs {
     /// Abort immediately by annotating the agent, without git or a confirmation prompt; Serin
     /// commits the rollback
     #[arg(long, conflicts_with_all = ["no_push", "pull_request"])]

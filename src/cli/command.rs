@@ -15,14 +15,14 @@ use crate::telemetry::start_logging;
 #[derive(Debug, Parser)]
 #[command(name = "serin", version, max_term_width = 100, before_help = GET_STARTED, after_help = exit::HELP)]
 #[command(args(setting_flags("serin").into_iter().map(|flag| flag.global(true))))]
-pub(crate) struct Cli {
+pub struct Cli {
     #[command(subcommand)]
-    pub(crate) command: Command,
+    pub command: Command,
 }
 
 /// The commands, in the order of use.
 #[derive(Debug, Subcommand)]
-pub(crate) enum Command {
+pub enum Command {
     /// Show three example rollouts in about a minute, without a cluster
     Demo(demo::DemoArgs),
     /// Set up canary rollouts for an existing Deployment, kustomization or Helm chart

@@ -6,7 +6,7 @@ use clap_complete::{Shell, generate};
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::print_result;
 
-pub(crate) const EXAMPLES: &str = "\
+pub const EXAMPLES: &str = "\
 Examples:
   source <(serin completion bash)
   serin completion zsh > \"${fpath[1]}/_serin\"

@@ -4,8 +4,6 @@ use crate::api::crds;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::print_result;
 
-pub use crate::released::cli::run_crds as run;
-
 pub(super) const EXAMPLES: &str = "\
 Examples:
   serin crds --all | kubectl apply -f -   # in a cluster without Omnia's CRDs
@@ -13,14 +11,14 @@ Examples:
 
 /// Flags of `serin crds`.
 #[derive(Debug, clap::Args)]
-pub(crate) struct CrdsArgs {
+pub struct CrdsArgs {
     /// Also print the Provider and ToolRegistry CRDs
     #[arg(long)]
-    pub(crate) all: bool,
+    pub all: bool,
 }
 
 /// Prints the CustomResourceDefinitions as one YAML stream.
-pub(crate) fn print(args: &CrdsArgs) -> Result<ExitStatus, Failure> {
+pub fn print(args: &CrdsArgs) -> Result<ExitStatus, Failure> {
     let files = crds::all().into_iter().chain(crds::optional().into_iter().filter(|_| args.all));
     print_result(&Vec::from_iter(files.map(|(_, text)| text)).join("---\n"))?;
     Ok(ExitStatus::Ok)

@@ -5,7 +5,7 @@
 
 pub mod abort;
 pub mod check;
-pub(crate) mod command;
+pub mod command;
 pub mod commit;
 mod common;
 pub mod completion;
@@ -36,7 +36,6 @@ use crate::cli::command::definition;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::settings::{Environment, GivenSettings};
 
-pub use crate::released::cli::{Cli, Command};
 pub use common::{exit, output};
 
 /// Runs the command of this process.

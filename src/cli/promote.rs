@@ -14,7 +14,7 @@ use crate::rollout::PhaseName;
 use crate::rollout::rules::step_selection::test_steps;
 use crate::settings::{Environment, GivenSettings};
 
-pub(crate) const EXAMPLES: &str = "\
+pub const EXAMPLES: &str = "\
 Examples:
   serin promote shop/bot --dry-run       show the commit and its effect on traffic
   serin promote shop/bot --after-tests   release a hotfix
@@ -30,7 +30,7 @@ pub fn run(args: &CommitArgs, given: &GivenSettings, environment: &Environment) 
 
 /// Flags of `serin promote`.
 #[derive(Debug, clap::Args)]
-pub(crate) struct PromoteArgs {
+pub struct PromoteArgs {
     /// Run the analyses at weight 0 first, and skip only the other steps
     #[arg(long)]
     after_tests: bool,

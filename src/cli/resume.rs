@@ -12,7 +12,7 @@ use crate::rollout::rules::waiting::WaitCause;
 use crate::rollout::status::waits_for::WaitsFor;
 use crate::settings::{Environment, GivenSettings};
 
-pub(crate) const EXAMPLES: &str = "\
+pub const EXAMPLES: &str = "\
 Examples:
   serin resume shop/bot --dry-run   show the commit and its effect on traffic
   serin promote shop/bot            skip all remaining steps";

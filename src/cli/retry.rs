@@ -18,14 +18,14 @@ use crate::rollout::state::candidates::RejectedCandidate;
 use crate::settings::{Environment, GivenSettings};
 use crate::text::{inert, one_line};
 
-pub(crate) const EXAMPLES: &str = "\
+pub const EXAMPLES: &str = "\
 Examples:
   serin retry shop/bot                                 restart the version that was rolled back
   serin retry shop/bot --accept 'refunds take 7 days'  the same, without the tests that it failed";
 
 /// The released [`CommitArgs`], and later flags.
 #[derive(Debug, clap::Args)]
-pub(crate) struct RetryCommand {
+pub struct RetryCommand {
     #[command(flatten)]
     common: CommitArgs,
     /// Waive the cases and the comparison that this version failed, and say why. Required cases and

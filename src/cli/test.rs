@@ -25,7 +25,7 @@ use crate::simulation::scenario_file::Scenario;
 use crate::simulation::{ScenarioResult, StateObserver};
 use crate::text::{counted, without_controls};
 
-pub(crate) const EXAMPLES: &str = "\
+pub const EXAMPLES: &str = "\
 Examples:
   serin test                       run all scenario files under the current directory
   serin test --update              update the expected timelines, for review with git diff

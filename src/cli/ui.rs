@@ -30,7 +30,7 @@ use crate::ui::page_routes;
 use crate::ui::read::{HistoryBranch, PageReader, SourcesReport};
 use crate::web::Server;
 
-pub(crate) const EXAMPLES: &str = "\
+pub const EXAMPLES: &str = "\
 Examples:
   serin ui              show the agents in the cluster
   serin ui --repo .     include their history from this clone's status branch

@@ -161,7 +161,7 @@ fn stands_for(text: &str, found: &str) -> bool {
 }
 
 /// `None` for the empty namespace, which stands for all.
-pub(crate) fn one_or_all(namespace: &str) -> Option<&str> {
+pub fn one_or_all(namespace: &str) -> Option<&str> {
     Some(namespace).filter(|namespace| !namespace.is_empty())
 }
 
@@ -231,7 +231,7 @@ pub enum ClusterError {
 }
 
 /// An empty answer instead of the error that the kind is not served.
-pub(crate) fn if_served<T: Default>(answer: Result<T, ClusterError>) -> Result<T, ClusterError> {
+pub fn if_served<T: Default>(answer: Result<T, ClusterError>) -> Result<T, ClusterError> {
     match answer {
         Err(ClusterError::NotServed { .. }) => Ok(T::default()),
         answer => answer,
@@ -249,12 +249,12 @@ fn is_by_admission(message: &str) -> bool {
 
 impl ClusterError {
     /// Whether an admission policy or a webhook has denied the write.
-    pub(crate) fn is_denial(&self) -> bool {
+    pub fn is_denial(&self) -> bool {
         matches!(self, Self::Invalid { why, .. } if is_by_admission(why))
     }
 
     /// Whether the API server works, and a webhook for this object does not.
-    pub(crate) fn is_of_webhook(&self) -> bool {
+    pub fn is_of_webhook(&self) -> bool {
         let words = ["failed calling webhook", "conversion webhook for"];
         matches!(self, Self::Unavailable { why } if words.iter().any(|words| why.contains(words)))
     }

@@ -19,8 +19,6 @@ use crate::object::Object;
 
 use super::{Decision, Outcome, PlannedObject, RollbackReason, candidate, plan_object};
 
-pub use crate::released::decision::retry_edit;
-
 /// An edit, and what its commit message says about it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ManualEdit {
@@ -124,13 +122,13 @@ pub fn abort_edit(key: &AgentKey, agent: &Object, in_cluster: &Object) -> Option
 }
 
 /// [`abort_edit`] for an edit of content only, which leaves the manifest as it is.
-pub(crate) fn abort_content(key: &AgentKey, agent: &Object, candidate: String) -> ManualEdit {
+pub fn abort_content(key: &AgentKey, agent: &Object, candidate: String) -> ManualEdit {
     let subject = Outcome::Reverted(RollbackReason::Withdrawn).kind().subject(key, &candidate);
     ManualEdit { agent: agent.clone(), outcome: ManualOutcome::RolledBack, candidate, subject }
 }
 
 /// Asks Serin to roll back the `rollout` of a followed Deployment. `None`: git says so already.
-pub(crate) fn reject(key: &AgentKey, agent: &Object, candidate: String, rollout: &RolloutId) -> Option<ManualEdit> {
+pub fn reject(key: &AgentKey, agent: &Object, candidate: String, rollout: &RolloutId) -> Option<ManualEdit> {
     let (agent, subject) =
         (annotated(agent, REJECT_ANNOTATION, rollout.as_str())?, format!("abort {key}: {candidate}"));
     Some(ManualEdit { agent, outcome: ManualOutcome::RolledBack, candidate, subject })
@@ -138,7 +136,7 @@ pub(crate) fn reject(key: &AgentKey, agent: &Object, candidate: String, rollout:
 
 /// Undoes the last change of the versions in the spec, as a revert of a rollback would. `earlier`
 /// has the previous versions of `agent`, newest first.
-pub(crate) fn redo_edit(key: &AgentKey, agent: &Object, earlier: &[Object], on_edit: OnEdit) -> Option<ManualEdit> {
+pub fn redo_edit(key: &AgentKey, agent: &Object, earlier: &[Object], on_edit: OnEdit) -> Option<ManualEdit> {
     let (namespace, current) = (&key.namespace, Version::as_rolled_out(agent.spec(), on_edit));
     let mut earlier = earlier.iter().map(|earlier| Version::whole_of(earlier.spec()));
     let removed = earlier.find(|earlier| !earlier.is_same(&current, namespace))?;
@@ -146,7 +144,7 @@ pub(crate) fn redo_edit(key: &AgentKey, agent: &Object, earlier: &[Object], on_e
 }
 
 /// Gives the spec of `agent`, which has the `current` version, a version that was `removed`.
-pub(crate) fn retry_version(key: &AgentKey, agent: &Object, current: &Version, removed: &Version) -> ManualEdit {
+pub fn retry_version(key: &AgentKey, agent: &Object, current: &Version, removed: &Version) -> ManualEdit {
     let mut retried = agent.clone();
     removed.write(&mut retried, removed.changes(current, &key.namespace));
     retried_edit(key, retried, removed.title(current, &key.namespace))
@@ -207,24 +205,14 @@ pub fn retry(key: &AgentKey, agent: &Object, earlier: &[Object]) -> RemovedCandi
 }
 
 /// Lets a rollout skip all steps but its tests. `None`: the manifest already says so.
-pub(crate) fn promote_after_tests(
-    key: &AgentKey,
-    agent: &Object,
-    candidate: &str,
-    rollout: &RolloutId,
-) -> Option<ManualEdit> {
+pub fn promote_after_tests(key: &AgentKey, agent: &Object, candidate: &str, rollout: &RolloutId) -> Option<ManualEdit> {
     let (agent, subject) =
         (annotated(agent, AFTER_TESTS_ANNOTATION, rollout.as_str())?, format!("expedite the rollout of {key}"));
     Some(ManualEdit { agent, outcome: ManualOutcome::Resumed, candidate: candidate.to_owned(), subject })
 }
 
 /// Starts a rejected version again that git still has. `None`: the manifest already says so.
-pub(crate) fn retry_rejected(
-    key: &AgentKey,
-    agent: &Object,
-    candidate: &str,
-    rollout: &RolloutId,
-) -> Option<ManualEdit> {
+pub fn retry_rejected(key: &AgentKey, agent: &Object, candidate: &str, rollout: &RolloutId) -> Option<ManualEdit> {
     let (agent, subject) =
         (annotated(agent, RETRY_ANNOTATION, rollout.as_str())?, format!("retry {key} with {candidate}"));
     Some(ManualEdit { agent, outcome: ManualOutcome::Retried, candidate: candidate.to_owned(), subject })

@@ -11,7 +11,7 @@ use crate::ids::TreePath;
 
 /// Where a rollback restores lost objects.
 #[derive(Clone, Copy)]
-pub(crate) enum RestoreTarget {
+pub enum RestoreTarget {
     /// Their plain manifests, which can be beside a chart.
     Manifests,
     /// The output of kustomize, which is then written back to the overlay.
@@ -19,22 +19,22 @@ pub(crate) enum RestoreTarget {
 }
 
 /// The files of a commit while it is assembled.
-pub(crate) struct CommitFiles<'a> {
+pub struct CommitFiles<'a> {
     /// The existing files that the edits concern.
-    pub(crate) unedited: &'a BTreeMap<TreePath, Vec<u8>>,
+    pub unedited: &'a BTreeMap<TreePath, Vec<u8>>,
     /// The new contents so far.
-    pub(crate) edits: &'a mut BTreeMap<TreePath, Vec<u8>>,
-    pub(crate) default_namespace: &'a str,
+    pub edits: &'a mut BTreeMap<TreePath, Vec<u8>>,
+    pub default_namespace: &'a str,
 }
 
 impl CommitFiles<'_> {
     /// A file after the edits so far. `None`: it does not exist.
-    pub(crate) fn text(&self, path: &TreePath) -> Option<&[u8]> {
+    pub fn text(&self, path: &TreePath) -> Option<&[u8]> {
         self.edits.get(path).or_else(|| self.unedited.get(path)).map(Vec::as_slice)
     }
 
     /// Sets the contents of a file. Returns whether that changes it.
-    pub(crate) fn set(&mut self, path: &TreePath, text: Vec<u8>) -> bool {
+    pub fn set(&mut self, path: &TreePath, text: Vec<u8>) -> bool {
         let is_changed = self.text(path) != Some(text.as_slice());
         if is_changed {
             self.edits.insert(path.clone(), text);
@@ -42,14 +42,14 @@ impl CommitFiles<'_> {
         is_changed
     }
 
-    pub(crate) fn edit_content(&mut self, edit: &ContentEdit) -> Result<(), Blocked> {
+    pub fn edit_content(&mut self, edit: &ContentEdit) -> Result<(), Blocked> {
         let edited = edit.apply(self.text(&edit.file).unwrap_or_default(), self.default_namespace)?;
         self.set(&edit.file, edited);
         Ok(())
     }
 
     /// Restores the `lost` objects. Returns whether that takes an edit.
-    pub(crate) fn restore(&mut self, lost: &[LostObject], target: RestoreTarget) -> Result<bool, Blocked> {
+    pub fn restore(&mut self, lost: &[LostObject], target: RestoreTarget) -> Result<bool, Blocked> {
         match target {
             RestoreTarget::Kustomization => {
                 self.edits.extend(edits_of_overlay(lost, self.default_namespace)?);

@@ -18,14 +18,14 @@ use crate::text::some_of;
 
 /// A return from one version of an agent to another.
 #[derive(Clone, Debug)]
-pub(crate) struct ContentReturn {
-    pub(crate) from: Version,
-    pub(crate) to: Version,
-    pub(crate) namespace: String,
+pub struct ContentReturn {
+    pub from: Version,
+    pub to: Version,
+    pub namespace: String,
 }
 
 /// What a [`ContentReturn`] needs for one object.
-pub(crate) enum ContentNeed<'a> {
+pub enum ContentNeed<'a> {
     /// The object with the content `now` gets the `wanted` one.
     Edit { now: &'a ContentItem, wanted: &'a ContentItem },
     /// No edit of content can undo the change, for this reason.
@@ -36,14 +36,14 @@ pub(crate) enum ContentNeed<'a> {
 
 impl ContentReturn {
     /// The return from the failed version to the proven one, if a decision reverts an edit.
-    pub(crate) fn of(decision: &Decision) -> Option<Self> {
+    pub fn of(decision: &Decision) -> Option<Self> {
         let failed = decision.candidate.get(EDIT).filter(|_| matches!(decision.outcome, Outcome::Reverted(_)))?;
         let (from, to) = (Version::read(failed), Version::read(&decision.baseline));
         Some(Self { from, to, namespace: decision.agent.namespace.clone() })
     }
 
     /// The return from the edit of an agent in the cluster. `None`: it has the content of stable.
-    pub(crate) fn to_stable_of(agent: &Object) -> Option<Self> {
+    pub fn to_stable_of(agent: &Object) -> Option<Self> {
         let (from, to, namespace) = (Edit::of(agent)?.version, Version::of(agent), agent.namespace().to_owned());
         let differs = !from.content_changes(&to, &namespace).is_empty();
         differs.then_some(Self { from, to, namespace })
@@ -51,7 +51,7 @@ impl ContentReturn {
 
     /// What has to change in the manifests `desired`. An object that has the wanted content already
     /// needs nothing.
-    pub(crate) fn needs(&self, desired: &Desired) -> Vec<ContentNeed<'_>> {
+    pub fn needs(&self, desired: &Desired) -> Vec<ContentNeed<'_>> {
         let has = |item: &ContentItem| desired.objects.get(&item.key()).is_some_and(|it| item.is_in(&it.object()));
         let changes = self.from.content_changes(&self.to, &self.namespace).into_iter();
         let needs = changes.filter_map(|ContentChange { before: wanted, after }| {
@@ -75,7 +75,7 @@ impl ContentReturn {
 }
 
 /// What happens to content that other agents use too.
-pub(crate) enum SharedContent<'a> {
+pub enum SharedContent<'a> {
     /// It is reverted for all agents, because a person has asked for the commit.
     Revert,
     /// It stays if an agent has promoted it. These agents are listed by the key of the copy.
@@ -91,10 +91,10 @@ impl SharedContent<'_> {
 }
 
 /// The objects with wanted content that a search has found, by the key of the copy.
-pub(crate) type EarlierContent = BTreeMap<ObjectKey, Arc<Object>>;
+pub type EarlierContent = BTreeMap<ObjectKey, Arc<Object>>;
 
 /// Why an object does not get the wanted content.
-pub(crate) enum ContentObstacle {
+pub enum ContentObstacle {
     /// It keeps its content for this reason.
     Kept(String),
     /// Somebody has edited this object since.
@@ -112,16 +112,16 @@ impl fmt::Display for ContentObstacle {
 
 /// What a commit does with the content of the version that it replaces.
 #[derive(Default)]
-pub(crate) struct ContentRevert {
-    pub(crate) edits: Vec<ContentEdit>,
-    pub(crate) obstacles: Vec<ContentObstacle>,
+pub struct ContentRevert {
+    pub edits: Vec<ContentEdit>,
+    pub obstacles: Vec<ContentObstacle>,
     /// Whether the agent names a kept object by a hash of its content, so that its manifest cannot
     /// be reverted either.
-    pub(crate) keeps_manifest: bool,
+    pub keeps_manifest: bool,
 }
 
 impl ContentRevert {
-    pub(crate) fn plan(needs: Vec<ContentNeed<'_>>, earlier: &EarlierContent, shared: &SharedContent<'_>) -> Self {
+    pub fn plan(needs: Vec<ContentNeed<'_>>, earlier: &EarlierContent, shared: &SharedContent<'_>) -> Self {
         let mut revert = Self::default();
         for need in needs {
             match need {
@@ -146,12 +146,12 @@ impl ContentRevert {
     }
 
     /// The obstacle that makes a decision void.
-    pub(crate) fn superseded(&self) -> Option<&ContentObstacle> {
+    pub fn superseded(&self) -> Option<&ContentObstacle> {
         self.obstacles.iter().rfind(|obstacle| matches!(obstacle, ContentObstacle::Superseded(_)))
     }
 
     /// Why nothing is reverted.
-    pub(crate) fn why_blocked(&self) -> String {
+    pub fn why_blocked(&self) -> String {
         let reasons = Vec::from_iter(self.obstacles.iter().map(ToString::to_string));
         format!("{}; correct the edit, or revert it yourself", reasons.join("; "))
     }
@@ -159,13 +159,13 @@ impl ContentRevert {
 
 /// An edit of the content of one object.
 #[derive(Clone, Debug)]
-pub(crate) struct ContentEdit {
-    pub(crate) key: ObjectKey,
-    pub(crate) file: TreePath,
+pub struct ContentEdit {
+    pub key: ObjectKey,
+    pub file: TreePath,
     /// An object with the wanted content.
-    pub(crate) wanted: Arc<Object>,
+    pub wanted: Arc<Object>,
     /// The key that the object has after the edit.
-    pub(crate) new_key: ObjectKey,
+    pub new_key: ObjectKey,
 }
 
 impl ContentEdit {
@@ -173,7 +173,7 @@ impl ContentEdit {
     ///
     /// # Errors
     /// Why there is no edit.
-    pub(crate) fn new(now: &ContentItem, wanted: &ContentItem, found: Option<Arc<Object>>) -> Result<Self, String> {
+    pub fn new(now: &ContentItem, wanted: &ContentItem, found: Option<Arc<Object>>) -> Result<Self, String> {
         let lost = || format!("the history of {} lacks the earlier content of {}", wanted.file, wanted.key());
         Ok(Self { key: now.key(), file: now.file.clone(), wanted: found.ok_or_else(lost)?, new_key: wanted.key() })
     }
@@ -182,7 +182,7 @@ impl ContentEdit {
     ///
     /// # Errors
     /// If the file cannot be edited safely.
-    pub(crate) fn apply(&self, contents: &[u8], default_namespace: &str) -> Result<Vec<u8>, Blocked> {
+    pub fn apply(&self, contents: &[u8], default_namespace: &str) -> Result<Vec<u8>, Blocked> {
         let found = find_object(&self.file, contents, &self.key, default_namespace)?;
         found.replace(&with_content_of(found.object(), &self.wanted))
     }

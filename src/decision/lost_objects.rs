@@ -19,7 +19,7 @@ use crate::object::{Kind, Object, ObjectKey};
 
 /// What the spec of an agent names after a rollback.
 #[derive(Clone, Debug)]
-pub(crate) enum NeededObject {
+pub enum NeededObject {
     /// A PromptPack with its ConfigMap.
     Pack { namespace: String, reference: PromptPackRef },
     /// Another object, with the objects that it names.
@@ -28,12 +28,12 @@ pub(crate) enum NeededObject {
 
 /// An object as an earlier commit had it.
 #[derive(Clone, Debug)]
-pub(crate) struct LostObject {
+pub struct LostObject {
     key: ObjectKey,
     is_of_pack: bool,
     /// The file to restore it to. That is the file with another object of this name, or else its
     /// earlier file.
-    pub(crate) file: TreePath,
+    pub file: TreePath,
     earlier_file: TreePath,
     earlier_contents: Arc<[u8]>,
 }
@@ -41,7 +41,7 @@ pub(crate) struct LostObject {
 impl NeededObject {
     /// What a rollback from the manifest `before` to `after` needs. An object that the failed
     /// version names too is left out: if git lacks it, somebody has moved it elsewhere.
-    pub(crate) fn by_rollback(before: &Object, after: &Object, namespace: &str) -> Vec<Self> {
+    pub fn by_rollback(before: &Object, after: &Object, namespace: &str) -> Vec<Self> {
         let mut failed = before.clone();
         Version::references_of(before.spec())
             .with_candidate(&before.spec()["rollout"]["candidate"])
@@ -55,14 +55,14 @@ impl NeededObject {
 
     /// What is `needed` if a rollback also has these edits of content. An edit brings its own
     /// object back, and the earlier content of a Provider can name another Secret.
-    pub(crate) fn with_content(mut needed: Vec<Self>, edits: &[ContentEdit]) -> Vec<Self> {
+    pub fn with_content(mut needed: Vec<Self>, edits: &[ContentEdit]) -> Vec<Self> {
         needed.retain(|it| !matches!(it, Self::Object(key) if edits.iter().any(|edit| edit.new_key == *key)));
         let named = edits.iter().flat_map(|edit| read_by_pods(&edit.wanted, &edit.new_key.namespace));
         needed.into_iter().chain(named.map(|reference| Self::Object(reference.key))).collect()
     }
 
     /// Whether the manifests certainly lack the object or a part of it.
-    pub(crate) fn is_missing(&self, now: &Desired) -> bool {
+    pub fn is_missing(&self, now: &Desired) -> bool {
         let is_lacking = match self {
             Self::Pack { namespace, .. } => {
                 !now.invalid.iter().any(|key| key.kind == Kind::PROMPT_PACK && key.namespace == *namespace)
@@ -75,7 +75,7 @@ impl NeededObject {
 
     /// The objects to bring back, in the order of their files. `earlier` has the manifests of the
     /// `files` in which an earlier commit differs from `now`. Empty: that commit lacks them too.
-    pub(crate) fn lost_objects(
+    pub fn lost_objects(
         &self,
         now: &Desired,
         earlier: &Desired,
@@ -103,7 +103,7 @@ impl NeededObject {
     }
 
     /// The kinds that its objects can have.
-    pub(crate) fn kinds(&self) -> [Kind; 2] {
+    pub fn kinds(&self) -> [Kind; 2] {
         match self {
             Self::Pack { .. } => [Kind::PROMPT_PACK, Kind::CONFIG_MAP],
             Self::Object(key) => [key.kind.clone(), Kind::SECRET],
@@ -123,7 +123,7 @@ impl NeededObject {
     }
 
     /// What the message of the commit says.
-    pub(crate) fn restored(&self) -> String {
+    pub fn restored(&self) -> String {
         format!("Restored {self}, which git no longer had.")
     }
 }
@@ -144,10 +144,7 @@ fn lacks(desired: &Desired, key: &ObjectKey) -> bool {
 /// The edits that bring the `lost` objects back to a source that is built: their built files, and
 /// one new file with a pack. A pack gets other names, because the build would fail if a revert
 /// gives it back to the base.
-pub(crate) fn edits_of_overlay(
-    lost: &[LostObject],
-    default_namespace: &str,
-) -> Result<BTreeMap<TreePath, Vec<u8>>, Blocked> {
+pub fn edits_of_overlay(lost: &[LostObject], default_namespace: &str) -> Result<BTreeMap<TreePath, Vec<u8>>, Blocked> {
     let (pack, others): (Vec<_>, Vec<_>) = lost.iter().partition(|lost| lost.is_of_pack);
     let has_pack = pack.iter().any(|lost| lost.key.kind == Kind::PROMPT_PACK);
     let suffix = if has_pack { "-restored" } else { "" };
@@ -171,7 +168,7 @@ impl LostObject {
     ///
     /// # Errors
     /// If the file cannot be edited safely.
-    pub(crate) fn restore(&self, contents: Option<&[u8]>, default_namespace: &str) -> Result<Vec<u8>, Blocked> {
+    pub fn restore(&self, contents: Option<&[u8]>, default_namespace: &str) -> Result<Vec<u8>, Blocked> {
         let earlier = find_object(&self.earlier_file, &self.earlier_contents, &self.key, default_namespace)?;
         match contents.and_then(|contents| find_object(&self.file, contents, &self.key, default_namespace).ok()) {
             Some(other) => other.replace(earlier.object()),

@@ -16,7 +16,7 @@ pub fn commit_message(decision: &Decision, cluster: &ClusterName) -> String {
 
 impl Decision {
     /// The commit message for the revert of a followed Deployment. Its subject names what returns.
-    pub(crate) fn restoring_message(&self, restored: &str, cluster: &ClusterName) -> String {
+    pub fn restoring_message(&self, restored: &str, cluster: &ClusterName) -> String {
         with_subject(&format!("roll back {} to {restored}", self.agent), self, cluster)
     }
 }

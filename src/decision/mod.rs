@@ -10,12 +10,12 @@
 //! one that is only in the cluster, [`plan_object()`] makes the new object.
 
 pub mod by_hand;
-pub(crate) mod commit_files;
-pub(crate) mod content;
+pub mod commit_files;
+pub mod content;
 pub mod edit;
-pub(crate) mod lost_objects;
+pub mod lost_objects;
 pub mod publish_pack;
-pub(crate) mod request;
+pub mod request;
 
 mod annotate;
 mod candidate;
@@ -41,16 +41,15 @@ use crate::api::analysis::several_series::SeveralSeries;
 use crate::ids::{AgentKey, MetricValue, RolloutId};
 use crate::object::Object;
 
-pub use crate::released::decision::{OVERRIDES, set_version_fields};
 pub use annotate::annotate;
 pub use candidate::equals_without_defaults;
 pub use edit::Blocked;
 pub use message::{commit_message, publish_message};
 pub use plan::{Planned, PlannedObject, plan, plan_object};
-pub(crate) use plan::{any_decision, edited_agent};
+pub use plan::{any_decision, edited_agent};
 pub use promote::{possible_outcomes, steps_and_routing, version_fields};
 pub use roll_back::RollbackReason;
-pub(crate) use trigger::{needs_history, with_history};
+pub use trigger::{needs_history, with_history};
 
 /// One decision about one agent.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -83,7 +82,7 @@ pub struct Decision {
 
 /// Where in a rollout an analysis runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum AnalysisPlace {
+pub enum AnalysisPlace {
     /// The step with this number, from 1.
     Step(usize),
     Background,
@@ -91,11 +90,11 @@ pub(crate) enum AnalysisPlace {
 
 /// Stored data and released types have a field `step`, in which 0 is the background analysis.
 impl AnalysisPlace {
-    pub(crate) fn from_stored(step: usize) -> Self {
+    pub fn from_stored(step: usize) -> Self {
         if step == 0 { Self::Background } else { Self::Step(step) }
     }
 
-    pub(crate) fn to_stored(self) -> usize {
+    pub fn to_stored(self) -> usize {
         match self {
             Self::Step(number) => number,
             Self::Background => 0,
@@ -149,7 +148,7 @@ impl MetricSummary {
     }
 
     /// Says which metrics have left out series. Steps with the same metric share one warning.
-    pub(crate) fn warnings(all: &[Self]) -> Vec<String> {
+    pub fn warnings(all: &[Self]) -> Vec<String> {
         let mut most = BTreeMap::new();
         for Self { name, series, .. } in all {
             let known = most.entry(name).or_default();

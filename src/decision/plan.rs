@@ -75,7 +75,7 @@ pub fn plan(decision: &Decision, file: &TreePath, text: &[u8], default_namespace
 }
 
 /// An agent with the version in the manifest of [`Decision::edited_key`].
-pub(crate) fn edited_agent(edited: &Object) -> Object {
+pub fn edited_agent(edited: &Object) -> Object {
     if edited.is_of(&Kind::DEPLOYMENT) { as_agent(edited) } else { edited.clone() }
 }
 
@@ -95,7 +95,7 @@ pub fn plan_object(decision: &Decision, agent: &Object) -> PlannedObject {
 /// A trial edit of the manifest `written`. It changes each field that a decision is likely to
 /// change, so that Serin learns early if a field cannot be edited. `agent` is the same manifest
 /// with the settings of its source. `None`: no decision is expected for this agent.
-pub(crate) fn any_decision(written: &Object, agent: &Object) -> Option<Object> {
+pub fn any_decision(written: &Object, agent: &Object) -> Option<Object> {
     let (mut changed, other_pack) = (written.clone(), json!({"version": "0.0.0-trial"}));
     if agent.at("/spec/rollout/candidate").is_some() {
         let promotion = Decision::new(&agent.agent_key(), written, Outcome::Promoted, String::new());
@@ -145,7 +145,7 @@ impl Decision {
 
     /// The object whose manifest it edits: the agent, or for a revert the Deployment of its
     /// `workloadRef`.
-    pub(crate) fn edited_key(&self) -> ObjectKey {
+    pub fn edited_key(&self) -> ObjectKey {
         let has_deployment = Version::read(&self.baseline).workload_image().is_some();
         let kind = if has_deployment { Kind::DEPLOYMENT } else { Kind::AGENT_RUNTIME };
         ObjectKey::new(kind, &self.agent.namespace, &self.agent.name)

@@ -12,14 +12,14 @@ const DECISIONS: &str = "serin/decision";
 const ABORTS: &str = "serin/abort";
 
 /// The last line of a request that Serin has closed. If a person closes one, it is declined.
-pub(crate) const WITHDRAWN: &str = "Serin has closed this request, because it is obsolete.";
+pub const WITHDRAWN: &str = "Serin has closed this request, because it is obsolete.";
 
 /// The [`advice`] for a revert that Serin does not merge itself.
-pub(crate) const ADVICE_IN_DOUBT: &str = "The version has failed and stays rejected. Review this revert before you \
+pub const ADVICE_IN_DOUBT: &str = "The version has failed and stays rejected. Review this revert before you \
     merge it: the last item below names the edits that are in doubt.";
 
 /// The same for an agent in place.
-pub(crate) const ADVICE_IN_PLACE: &str = "This release has failed, and your workload keeps it until you deploy a \
+pub const ADVICE_IN_PLACE: &str = "This release has failed, and your workload keeps it until you deploy a \
     revert or a fix. Review this revert and any warning below. Then merge it, and deploy it.";
 
 /// The title and the description of a pull request, or the subject and the body of its commit.
@@ -33,8 +33,8 @@ pub struct RequestText {
 
 /// Identifies a decision among those of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct RequestKey {
-    pub(crate) agent: AgentKey,
+pub struct RequestKey {
+    pub agent: AgentKey,
     /// As in the trailer `Rollout-Outcome`.
     outcome: String,
     /// The rollout, or else a hash of the change.
@@ -42,19 +42,19 @@ pub(crate) struct RequestKey {
 }
 
 impl RequestKey {
-    pub(crate) fn of(Decision { agent, rollout, outcome, candidate, baseline, .. }: &Decision) -> Self {
+    pub fn of(Decision { agent, rollout, outcome, candidate, baseline, .. }: &Decision) -> Self {
         let hash = || short_hash(format!("{candidate}{baseline}").as_bytes());
         let id = rollout.as_ref().map_or_else(hash, RolloutId::to_string);
         Self { agent: agent.clone(), outcome: outcome.as_str().to_owned(), id }
     }
 
     /// A key that sorts before all keys of an agent.
-    pub(crate) fn first_of(agent: &AgentKey) -> Self {
+    pub fn first_of(agent: &AgentKey) -> Self {
         Self { agent: agent.clone(), outcome: String::new(), id: String::new() }
     }
 
     /// The key of a branch, and the number of the attempt. `None`: it is no branch of this cluster.
-    pub(crate) fn read(branch: &BranchName, cluster: &ClusterName) -> Option<(Self, u32)> {
+    pub fn read(branch: &BranchName, cluster: &ClusterName) -> Option<(Self, u32)> {
         let rest = branch.as_str().strip_prefix(&format!("{DECISIONS}/{cluster}/"))?;
         let [namespace, name, outcome, last] = rest.split('/').collect::<Vec<_>>()[..] else { return None };
         let (id, attempt) = last.split_once('.').unwrap_or((last, "1"));
@@ -65,7 +65,7 @@ impl RequestKey {
 
     /// The branch of an attempt. A branch gets only one request, because hosts differ in what they
     /// say about several. Attempt 0 is the request of `serin abort`.
-    pub(crate) fn branch(&self, cluster: &ClusterName, attempt: u32) -> BranchName {
+    pub fn branch(&self, cluster: &ClusterName, attempt: u32) -> BranchName {
         let Self { agent, outcome, id } = self;
         match attempt {
             0 => abort_branch(agent, &RolloutId::new(id)),
@@ -75,44 +75,44 @@ impl RequestKey {
     }
 
     /// The rollout, if the decision is a promotion.
-    pub(crate) fn promotion(&self) -> Option<RolloutId> {
+    pub fn promotion(&self) -> Option<RolloutId> {
         (self.outcome == Outcome::Promoted.as_str()).then(|| self.rollout())
     }
 
-    pub(crate) fn rollout(&self) -> RolloutId {
+    pub fn rollout(&self) -> RolloutId {
         RolloutId::new(&self.id)
     }
 
-    pub(crate) fn is_rollback(&self) -> bool {
+    pub fn is_rollback(&self) -> bool {
         self.outcome == Outcome::RolledBack(RollbackReason::Unknown).as_str()
     }
 }
 
 /// The attempt to begin with. The rollback after an abort has its request already.
-pub(crate) fn first_attempt(decision: &Decision) -> u32 {
+pub fn first_attempt(decision: &Decision) -> u32 {
     use RollbackReason::Aborted;
     u32::from(!matches!(decision.outcome, Outcome::RolledBack(Aborted) | Outcome::Reverted(Aborted)))
 }
 
 /// The branch of the request that aborts a rollout.
-pub(crate) fn abort_branch(agent: &AgentKey, rollout: &RolloutId) -> BranchName {
+pub fn abort_branch(agent: &AgentKey, rollout: &RolloutId) -> BranchName {
     BranchName::new(format!("{ABORTS}/{agent}/{rollout}"))
 }
 
 /// The branch of the request of any other command. The same command on the same commit finds it.
-pub(crate) fn change_branch(base: &CommitSha, message: &str) -> BranchName {
+pub fn change_branch(base: &CommitSha, message: &str) -> BranchName {
     BranchName::new(format!("serin/change/{}", short_hash(format!("{base}{message}").as_bytes())))
 }
 
 /// The rollout that a request from this branch aborts.
-pub(crate) fn aborted_by(branch: &BranchName) -> Option<(AgentKey, RolloutId)> {
+pub fn aborted_by(branch: &BranchName) -> Option<(AgentKey, RolloutId)> {
     let parts: Vec<&str> = branch.as_str().strip_prefix(ABORTS)?.split('/').collect();
     let ["", namespace, name, rollout] = parts[..] else { return None };
     Some((AgentKey::new(namespace, name), RolloutId::new(rollout)))
 }
 
 /// What a merge does, and what happens without one.
-pub(crate) fn advice(outcome: &Outcome) -> &'static str {
+pub fn advice(outcome: &Outcome) -> &'static str {
     match outcome {
         Outcome::Promoted => {
             "All steps have passed. A merge promotes the candidate. If you close this request, Serin rolls it back."
@@ -130,19 +130,19 @@ pub(crate) fn advice(outcome: &Outcome) -> &'static str {
 }
 
 /// The subject and the body of a commit message.
-pub(crate) fn split_message(message: &str) -> RequestText {
+pub fn split_message(message: &str) -> RequestText {
     let (title, body) = message.split_once('\n').unwrap_or((message, ""));
     RequestText { title: title.to_owned(), body: body.trim().to_owned() }
 }
 
 /// The text of the request for a commit.
-pub(crate) fn request_text(advice: &str, message: &str) -> RequestText {
+pub fn request_text(advice: &str, message: &str) -> RequestText {
     let RequestText { title, body } = split_message(message);
     RequestText { title: inert(&title), body: format!("{advice}\n\n{}\n", code_block(&body)) }
 }
 
 /// The description of a request that Serin closes. `status` is the message of its agent.
-pub(crate) fn withdrawal(status: &str) -> String {
+pub fn withdrawal(status: &str) -> String {
     if status.is_empty() {
         return WITHDRAWN.to_owned();
     }

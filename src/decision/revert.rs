@@ -46,7 +46,7 @@ impl DecisionKind for Revert {
 
 impl Decision {
     /// The proven and the failed version of a revert.
-    pub(crate) fn reverted_versions(&self) -> [Version; 2] {
+    pub fn reverted_versions(&self) -> [Version; 2] {
         let proven = Version::read(&self.baseline);
         let failed = match self.candidate.get(EDIT) {
             Some(edit) => Version::read(edit),

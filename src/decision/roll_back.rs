@@ -58,7 +58,7 @@ impl RollbackReason {
     }
 
     /// Whether another rollout follows, so that this is no verdict on the version.
-    pub(crate) fn is_replacement(self) -> bool {
+    pub fn is_replacement(self) -> bool {
         matches!(self, Self::Superseded | Self::RoutingChanged)
     }
 

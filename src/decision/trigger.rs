@@ -43,13 +43,13 @@ impl DecisionKind for Trigger {
 }
 
 /// Whether the plan of a decision also depends on earlier manifests: see [`with_history`].
-pub(crate) fn needs_history(decision: &Decision, planned: &Planned) -> bool {
+pub fn needs_history(decision: &Decision, planned: &Planned) -> bool {
     matches!((planned, &decision.outcome), (Planned::Edit { .. }, Outcome::Triggered(_)))
 }
 
 /// A trigger does not set a candidate that one of the `earlier` manifests had. The engine may not
 /// have seen it, if a person has replaced it at once.
-pub(crate) fn with_history(decision: &Decision, planned: Planned, earlier: &[Object]) -> Planned {
+pub fn with_history(decision: &Decision, planned: Planned, earlier: &[Object]) -> Planned {
     let mut candidates = earlier.iter().filter_map(candidate::find);
     if candidates.any(|found| candidate::equals_without_defaults(found, &decision.candidate)) {
         return Planned::Void { why: "a person has removed this version from the manifest".to_owned() };

@@ -20,7 +20,7 @@ use crate::measure::conversation::{
 use crate::object::items;
 use crate::text::{one_line, shorten};
 
-pub(crate) const MESSAGE: &str = "Hello!";
+pub const MESSAGE: &str = "Hello!";
 
 /// A model answers it differently from [`MESSAGE`].
 const OTHER_MESSAGE: &str = "What can you help me with?";

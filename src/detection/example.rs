@@ -51,17 +51,17 @@ const MAX_PATH_IDS: usize = 2;
 const MAX_PREFIXES: usize = 2;
 
 /// A request that the agent answers.
-pub(crate) struct ExampleRequest {
-    pub(crate) method: String,
-    pub(crate) url: Url,
+pub struct ExampleRequest {
+    pub method: String,
+    pub url: Url,
     /// With names in lower case.
-    pub(crate) headers: Vec<(String, String)>,
-    pub(crate) body: ExampleBody,
+    pub headers: Vec<(String, String)>,
+    pub body: ExampleBody,
     /// Whether the form was sent as `multipart/form-data`.
-    pub(crate) is_multipart: bool,
+    pub is_multipart: bool,
 }
 
-pub(crate) enum ExampleBody {
+pub enum ExampleBody {
     None,
     Json(Value),
     Form(Vec<(String, String)>),
@@ -86,26 +86,26 @@ struct RequestTemplate {
     headers: Map<String, Value>,
 }
 
-pub(crate) struct DerivedRequest {
+pub struct DerivedRequest {
     /// For each prefix that the server's path may lack. A group is tried only if the earlier ones
     /// do not reach the model.
     pub(super) groups_by_prefix: Vec<Vec<GuessGroup>>,
     /// The keys and values of the Secret.
-    pub(crate) credentials: BTreeMap<String, String>,
+    pub credentials: BTreeMap<String, String>,
     /// The fields of the body and the query that look like credentials. No guess has them.
-    pub(crate) omitted: Vec<String>,
+    pub omitted: Vec<String>,
 }
 
 impl DerivedRequest {
     /// Whether a test would contain a `text`.
-    pub(crate) fn contains(&self, text: &str) -> bool {
+    pub fn contains(&self, text: &str) -> bool {
         self.groups_by_prefix.iter().flatten().flatten().any(|guess| guess.to_string().contains(text))
     }
 }
 
 impl ExampleRequest {
     /// `may_lose_prefix`: the requests go to a pod, and not through the proxy that the URL names.
-    pub(crate) fn derive(&self, may_lose_prefix: bool) -> Result<DerivedRequest, String> {
+    pub fn derive(&self, may_lose_prefix: bool) -> Result<DerivedRequest, String> {
         let mut query = query_of(&self.url);
         let (encoding, mut body) = match &self.body {
             ExampleBody::None => (None, Value::Null),
@@ -214,7 +214,7 @@ fn query_of(url: &Url) -> Value {
 }
 
 /// Whether a field or an environment variable with this name probably has a credential.
-pub(crate) fn names_credential(name: &str) -> bool {
+pub fn names_credential(name: &str) -> bool {
     let name = plain(name);
     let singular = name.strip_suffix('s').unwrap_or(&name);
     name == "pass" || CREDENTIAL_ENDINGS.split(' ').any(|ending| singular.ends_with(ending))

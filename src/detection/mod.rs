@@ -34,9 +34,9 @@ mod variants;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub(crate) use client::MESSAGE;
+pub use client::MESSAGE;
 use client::{ProbeClient, read_query};
-pub(crate) use example::{DerivedRequest, ExampleBody, ExampleRequest, names_credential};
+pub use example::{DerivedRequest, ExampleBody, ExampleRequest, names_credential};
 use search::ProtocolSearch;
 use serde_json::Value;
 use tokio::time::Instant;
@@ -48,26 +48,26 @@ use crate::measure::{Credentials, HttpMetricSource};
 const TIME_LIMIT: Duration = Duration::from_secs(300);
 
 /// Asks a person for the index of one of several choices.
-pub(crate) type ChoicePrompt = fn(&[String]) -> Result<Option<usize>, String>;
+pub type ChoicePrompt = fn(&[String]) -> Result<Option<usize>, String>;
 
-pub(crate) struct Detection<'a> {
-    pub(crate) source: &'a HttpMetricSource,
+pub struct Detection<'a> {
+    pub source: &'a HttpMetricSource,
     /// Its URL has no path.
-    pub(crate) server: AgentServer,
-    pub(crate) credentials: Arc<Credentials>,
-    pub(crate) agent: &'a str,
+    pub server: AgentServer,
+    pub credentials: Arc<Credentials>,
+    pub agent: &'a str,
     /// The path and the model or agent that the user has named.
-    pub(crate) path: String,
-    pub(crate) name: Option<&'a str>,
-    pub(crate) started: Instant,
+    pub path: String,
+    pub name: Option<&'a str>,
+    pub started: Instant,
     /// Shows the progress.
-    pub(crate) note: fn(&str),
+    pub note: fn(&str),
     /// `None`: there is no terminal.
-    pub(crate) choose: Option<ChoicePrompt>,
+    pub choose: Option<ChoicePrompt>,
 }
 
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum DetectionError {
+pub enum DetectionError {
     #[error("{0}")]
     Invalid(String),
     #[error("--target {name:?} not found; the server has {known}")]
@@ -76,28 +76,28 @@ pub(crate) enum DetectionError {
     Unanswered { advice: &'static str },
 }
 
-pub(crate) struct DetectedProtocol {
+pub struct DetectedProtocol {
     /// Whether it remembers a turn that the next request does not repeat.
-    pub(crate) keeps_conversations: bool,
+    pub keeps_conversations: bool,
     /// Whether no test of its memory has ended with an error.
-    pub(crate) answers_two_turns: bool,
+    pub answers_two_turns: bool,
     /// The fields of `conversation` that say how to talk to the agent.
-    pub(crate) fields: Value,
+    pub fields: Value,
     /// Says what Serin has picked, if the server has several targets.
-    pub(crate) choice: Option<String>,
+    pub choice: Option<String>,
     client: ProbeClient,
 }
 
 impl DetectedProtocol {
     /// The agent, with the current `fields`.
-    pub(crate) fn endpoint(&self) -> Result<AgentEndpoint, String> {
+    pub fn endpoint(&self) -> Result<AgentEndpoint, String> {
         self.client.endpoint(&read_query(&self.fields)?)
     }
 }
 
 impl Detection<'_> {
     /// Searches among the known servers and formats. `None`: no guess has worked.
-    pub(crate) async fn run(&self) -> Result<Option<DetectedProtocol>, DetectionError> {
+    pub async fn run(&self) -> Result<Option<DetectedProtocol>, DetectionError> {
         let mut detected = None;
         if self.credentials.has_account() {
             detected = login_search::search(self).await?;
@@ -109,7 +109,7 @@ impl Detection<'_> {
     }
 
     /// Tries the variants of a request that is known to work, and prefers one with a memory.
-    pub(crate) async fn run_example(&self, example: &DerivedRequest) -> Result<DetectedProtocol, DetectionError> {
+    pub async fn run_example(&self, example: &DerivedRequest) -> Result<DetectedProtocol, DetectionError> {
         let mut search = ProtocolSearch::new(self, self.client(&Value::Null)?);
         match search.best_of_example(example).await {
             Some(best) => Ok(search.conclude(best)),
@@ -118,7 +118,7 @@ impl Detection<'_> {
     }
 
     /// Confirms the `fields` of an existing test.
-    pub(crate) async fn run_known(&self, fields: &Value) -> Result<Option<DetectedProtocol>, DetectionError> {
+    pub async fn run_known(&self, fields: &Value) -> Result<Option<DetectedProtocol>, DetectionError> {
         let mut search = ProtocolSearch::new(self, self.client(&fields["login"])?);
         let is_confirmed = search.first_answered(vec![fields.clone()]).await.is_some();
         Ok(is_confirmed.then(|| search.detected(fields.clone())))

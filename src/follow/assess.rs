@@ -24,43 +24,43 @@ use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::replaced::{ChangedTests, ReplacedRelease};
 
 /// What one pass has read.
-pub(crate) struct FollowInput<'a> {
+pub struct FollowInput<'a> {
     /// The agent in git, which has no template.
-    pub(crate) manifest: &'a Arc<Object>,
+    pub manifest: &'a Arc<Object>,
     /// The agent in the cluster.
-    pub(crate) live: Option<&'a Object>,
-    pub(crate) state: &'a RolloutState,
+    pub live: Option<&'a Object>,
+    pub state: &'a RolloutState,
     /// The record in that state.
-    pub(crate) before: DeployRecord,
+    pub before: DeployRecord,
     /// The live version, or why it cannot be followed. During a partial release, the recorded one.
-    pub(crate) joined: Result<JoinedAgent, String>,
+    pub joined: Result<JoinedAgent, String>,
     /// The tip of the branch.
-    pub(crate) tip: &'a CommitSha,
+    pub tip: &'a CommitSha,
     /// The last commit on the branch that changes `revertPaths`.
-    pub(crate) pushed: Option<CommitSha>,
+    pub pushed: Option<CommitSha>,
     /// Empty unless [`Self::needs_tool_report`].
-    pub(crate) tool: ToolReport,
+    pub tool: ToolReport,
     /// Those of [`Self::doubted_commits`] that the branch lacks.
-    pub(crate) off_branch: Vec<CommitSha>,
+    pub off_branch: Vec<CommitSha>,
     /// When [`Self::unrecorded_change`] has lasted long enough. `None`: it has, or there is none.
-    pub(crate) settles_at: Option<Timestamp>,
+    pub settles_at: Option<Timestamp>,
     /// Whether a person has reverted the rollback of [`Self::rejection`].
-    pub(crate) is_retried: bool,
+    pub is_retried: bool,
     /// The recorded change of the tests, or one by the cause of the version, while git has it.
-    pub(crate) tests: Option<ChangedTests>,
-    pub(crate) delivery: DeliveryInput,
-    pub(crate) now: Timestamp,
+    pub tests: Option<ChangedTests>,
+    pub delivery: DeliveryInput,
+    pub now: Timestamp,
 }
 
 /// The manifest of an agent with the live template, and the digests of the live ConfigMaps.
-pub(crate) struct JoinedAgent {
+pub struct JoinedAgent {
     pub(super) manifest: Arc<Object>,
     pub(super) version: Version,
     pub(super) digest: Digest,
 }
 
 impl JoinedAgent {
-    pub(crate) fn new(manifest: Object) -> Self {
+    pub fn new(manifest: Object) -> Self {
         let version = Version::of(&manifest);
         let digest = version.digest(manifest.namespace());
         Self { manifest: Arc::new(manifest), version, digest }
@@ -69,13 +69,13 @@ impl JoinedAgent {
 
 /// What has to stay the same for a moment before it is recorded.
 #[derive(PartialEq, Eq)]
-pub(crate) struct UnrecordedChange {
+pub struct UnrecordedChange {
     digest: Option<Digest>,
     applied: Option<CommitSha>,
 }
 
 /// What to look for in the commits to `revertPaths`.
-pub(crate) enum HistorySearch<'a> {
+pub enum HistorySearch<'a> {
     Nothing,
     /// The commit that has undone the version of [`FollowInput::before`].
     Revert,
@@ -87,13 +87,13 @@ pub(crate) enum HistorySearch<'a> {
 }
 
 /// An earlier version, and the record for a search that ends there.
-pub(crate) struct SearchBase {
-    pub(crate) version: Version,
-    pub(crate) record: DeployRecord,
+pub struct SearchBase {
+    pub version: Version,
+    pub record: DeployRecord,
 }
 
 /// The result of a [`HistorySearch`].
-pub(crate) enum HistoryFinding {
+pub enum HistoryFinding {
     NotSearched,
     NotFound,
     /// One or more of these commits may be the cause.
@@ -109,7 +109,7 @@ pub(crate) enum HistoryFinding {
 }
 
 /// Where a followed Deployment stands. Each `manifest` is the agent with the version to go on with.
-pub(crate) enum DeployState {
+pub enum DeployState {
     /// The tool may still be applying a release, so the recorded version stays. Ends at `until`.
     Settling { manifest: Arc<Object>, until: Timestamp },
     /// Serin cannot follow it, so the agent stays as it is. Ends when a person removes the cause.
@@ -124,7 +124,7 @@ pub(crate) enum DeployState {
 }
 
 /// Decides where the Deployment stands. `finding` answers [`FollowInput::history_search`].
-pub(crate) fn assess(seen: &FollowInput<'_>, finding: HistoryFinding) -> DeployState {
+pub fn assess(seen: &FollowInput<'_>, finding: HistoryFinding) -> DeployState {
     if let Some(settling) = seen.settling() {
         return settling;
     }
@@ -190,35 +190,35 @@ fn is_refused(live: &Object) -> bool {
 
 impl FollowInput<'_> {
     /// Whether the live version is not the recorded one.
-    pub(crate) fn is_new(&self) -> bool {
+    pub fn is_new(&self) -> bool {
         self.digest() != self.before.digest()
     }
 
     /// Whether Serin can follow the live version, and that version needs a rollout.
-    pub(crate) fn is_unproven(&self) -> bool {
+    pub fn is_unproven(&self) -> bool {
         self.joined.as_ref().is_ok_and(|joined| !self.state.is_proven(&joined.version, self.manifest.namespace()))
     }
 
     /// The pod label `helm.sh/chart`. `None` also if the tool reports commits, which are better
     /// evidence.
-    pub(crate) fn chart_label(&self) -> Option<&str> {
+    pub fn chart_label(&self) -> Option<&str> {
         Some(self.delivery.stamp.chart.as_str()).filter(|label| !label.is_empty() && self.before.revision().is_none())
     }
 
     /// Whether the chart label differs from the recorded one while the version is unchanged.
-    pub(crate) fn has_new_chart_label(&self) -> bool {
+    pub fn has_new_chart_label(&self) -> bool {
         let (Ok(joined), Some(label)) = (&self.joined, self.chart_label()) else { return false };
         let own = ReleaseStamp::of(&joined.version.pod_template());
         !self.is_new() && self.before.delivery.stamps.get(&joined.digest).unwrap_or(&own).chart != label
     }
 
-    pub(crate) fn needs_tool_report(&self) -> bool {
+    pub fn needs_tool_report(&self) -> bool {
         self.is_new() || self.before.changes.applied != self.pushed
     }
 
     /// The commits that may be of another repository, or lost in a force push. Stable must not get
     /// one of them as its origin.
-    pub(crate) fn doubted_commits(&self) -> BTreeSet<CommitSha> {
+    pub fn doubted_commits(&self) -> BTreeSet<CommitSha> {
         let has_moved = self.pushed.is_some() && self.pushed != self.before.changes.pushed;
         let has_foreign = !self.tool.foreign.is_empty() || self.before.new_foreign_revisions().next().is_some();
         if !self.has_paths() || !has_moved && !has_foreign {
@@ -233,7 +233,7 @@ impl FollowInput<'_> {
         !revert_paths(self.manifest).is_empty()
     }
 
-    pub(crate) fn unrecorded_change(&self) -> Option<UnrecordedChange> {
+    pub fn unrecorded_change(&self) -> Option<UnrecordedChange> {
         let applied = self.changes().applied;
         if !self.is_new() && !self.has_new_chart_label() && applied == self.before.changes.applied {
             return None;
@@ -243,7 +243,7 @@ impl FollowInput<'_> {
 
     /// Whether a new template probably ends an outage: it returns to the previous version, or the
     /// Service cuts off one of Serin's `running` Deployments. Tools apply ConfigMaps before it.
-    pub(crate) fn is_urgent(&self, running: &[Arc<Object>]) -> bool {
+    pub fn is_urgent(&self, running: &[Arc<Object>]) -> bool {
         let (Ok(joined), Some(live)) = (&self.joined, self.live) else { return false };
         let Some(workload) = pod_source(&joined.manifest).template() else { return false };
         let has_new_template = !joined.version.has_pods_of(&Version::of(&rejoin(self.manifest, live)));
@@ -259,13 +259,13 @@ impl FollowInput<'_> {
     }
 
     /// The rejection of the live version.
-    pub(crate) fn rejection(&self) -> Option<&RejectedCandidate> {
+    pub fn rejection(&self) -> Option<&RejectedCandidate> {
         self.state.rejection(self.digest()?)
     }
 
     /// The history is searched only while the version, the branch or the tool's report differs from
     /// the record.
-    pub(crate) fn history_search(&self) -> HistorySearch<'_> {
+    pub fn history_search(&self) -> HistorySearch<'_> {
         let Ok(joined) = &self.joined else { return HistorySearch::Nothing };
         if self.settling().is_some() {
             return HistorySearch::Nothing;
@@ -322,7 +322,7 @@ impl FollowInput<'_> {
     }
 
     /// The manifest with the recorded version, if the live agent still has that.
-    pub(crate) fn recorded_agent(&self) -> Option<JoinedAgent> {
+    pub fn recorded_agent(&self) -> Option<JoinedAgent> {
         let last = JoinedAgent::new(rejoin(self.manifest, self.live?));
         (self.before.digest() == Some(&last.digest)).then_some(last)
     }

@@ -53,12 +53,7 @@ enum KnownAs {
 
 /// The `joined` manifest with the version that its `deployment` stands for. `live` is the agent in
 /// the cluster.
-pub(crate) fn identified(
-    mut joined: Object,
-    deployment: &Object,
-    live: Option<&Object>,
-    state: &RolloutState,
-) -> Object {
+pub fn identified(mut joined: Object, deployment: &Object, live: Option<&Object>, state: &RolloutState) -> Object {
     let plain = Version::of(&joined);
     let is_maintained = maintains_stable(&joined);
     let own = ReleaseStamp::of(&plain.pod_template());

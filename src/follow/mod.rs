@@ -9,9 +9,9 @@
 //! | `replaced` | which earlier releases that version builds on |
 //! | `revert_scope` | how far its revert goes back, and whether the tests justify that |
 
-pub(crate) mod assess;
-pub(crate) mod delivery;
-pub(crate) mod identity;
+pub mod assess;
+pub mod delivery;
+pub mod identity;
 mod replaced;
-pub(crate) mod revert_scope;
-pub(crate) mod tool_report;
+pub mod revert_scope;
+pub mod tool_report;

@@ -15,43 +15,43 @@ use crate::rollout::state::followed::{DeployRecord, DeployedVersion, LastChanges
 
 /// What the tool that applies the Deployment reports.
 #[derive(Default)]
-pub(crate) struct ToolReport {
+pub struct ToolReport {
     /// The commit that it has begun to apply.
-    pub(crate) attempted: Option<CommitSha>,
+    pub attempted: Option<CommitSha>,
     /// The last commit to `revertPaths` that it has completely applied.
-    pub(crate) applied: Option<CommitSha>,
+    pub applied: Option<CommitSha>,
     /// All revisions that Flux or Argo CD has begun to apply.
-    pub(crate) revisions: BTreeSet<String>,
+    pub revisions: BTreeSet<String>,
     /// The attempted revisions that are no commits of the branch.
-    pub(crate) foreign: BTreeSet<String>,
+    pub foreign: BTreeSet<String>,
     /// The completely applied revisions that are no commits of the branch.
-    pub(crate) foreign_applied: BTreeSet<String>,
+    pub foreign_applied: BTreeSet<String>,
     /// A digest of the spec of the release, if that is completely applied.
-    pub(crate) applied_spec: Option<String>,
+    pub applied_spec: Option<String>,
     /// See [`LastChanges::unconfirmed`].
-    pub(crate) unconfirmed: Option<String>,
+    pub unconfirmed: Option<String>,
     /// See [`LastChanges::overtaken`]. `None`: the recorded ones stay.
-    pub(crate) overtaken: Option<Vec<CommitSha>>,
+    pub overtaken: Option<Vec<CommitSha>>,
     /// Whether this is from an annotation on the Deployment, and not from Flux or Argo CD.
-    pub(crate) is_annotation: bool,
+    pub is_annotation: bool,
     /// The last commit to `revertPaths` that the release itself has begun to apply.
-    pub(crate) begun: Option<CommitSha>,
+    pub begun: Option<CommitSha>,
     /// `None`: Serin has read no release.
-    pub(crate) activity: Option<ToolActivity>,
-    pub(crate) error: Option<ReportedError>,
+    pub activity: Option<ToolActivity>,
+    pub error: Option<ReportedError>,
     /// The ConfigMaps that do not wait for a failed release: another tool applies them, and no
     /// undeployed commit edits them together with the release.
-    pub(crate) independent: BTreeSet<ObjectKey>,
+    pub independent: BTreeSet<ObjectKey>,
     /// Whether the chart label is the only evidence. A later commit may be deployed too.
-    pub(crate) is_chart_label: bool,
+    pub is_chart_label: bool,
 }
 
 /// An error of the release, or of its parent.
-pub(crate) struct ReportedError {
-    pub(crate) reporter: String,
-    pub(crate) error: ToolError,
+pub struct ReportedError {
+    pub reporter: String,
+    pub error: ToolError,
     /// The last commit to `revertPaths` that the reporter has begun to apply.
-    pub(crate) attempted: Option<CommitSha>,
+    pub attempted: Option<CommitSha>,
 }
 
 /// How the live version relates to the recorded one.

@@ -132,7 +132,7 @@ impl Access {
     }
 
     /// The files in [`Self::directory`] that nothing here refers to, sorted.
-    pub(crate) fn unused_files(&self, protocol: &Protocol) -> Vec<PathBuf> {
+    pub fn unused_files(&self, protocol: &Protocol) -> Vec<PathBuf> {
         let keys: &[&str] = match protocol {
             // Flux adds the public key, which no client needs.
             Protocol::Ssh { .. } => &["identity", "identity.pub", "ssh-privatekey", "known_hosts", "password"],
@@ -198,12 +198,12 @@ impl Access {
     }
 
     /// The token or the password alone, for the API of the git host. `None`: there is none.
-    pub(crate) fn secret(&self) -> Result<Option<String>, String> {
+    pub fn secret(&self) -> Result<Option<String>, String> {
         Ok(self.authorization()?.and_then(|mut authorization| authorization.secrets.pop()))
     }
 
     /// The certificate authorities, and the path of their file.
-    pub(crate) fn authorities(&self) -> Result<Option<(Vec<u8>, PathBuf)>, String> {
+    pub fn authorities(&self) -> Result<Option<(Vec<u8>, PathBuf)>, String> {
         let path = match (&self.ca_file, &self.directory) {
             (Some(path), _) => path.clone(),
             (None, Some(directory)) if directory.join("ca.crt").exists() => directory.join("ca.crt"),
@@ -256,7 +256,7 @@ impl Access {
 
 impl SecretLocation {
     /// The secret, and its location for messages.
-    pub(crate) fn read(&self) -> Result<(String, String), String> {
+    pub fn read(&self) -> Result<(String, String), String> {
         match self {
             Self::Issued(secret) => Ok((secret.expose().to_owned(), "the git host".to_owned())),
             Self::Address(secret) => Ok((secret.expose().to_owned(), "the URL".to_owned())),

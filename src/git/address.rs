@@ -25,7 +25,7 @@ pub struct RepoAddress {
 
 /// How a repository is reached.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Protocol {
+pub enum Protocol {
     /// A directory on this machine: a bare repository, or one that contains `.git`.
     Local(PathBuf),
     /// A `git://` URL.
@@ -167,7 +167,7 @@ impl RepoAddress {
     }
 
     /// How the repository is reached.
-    pub(crate) fn protocol(&self) -> &Protocol {
+    pub fn protocol(&self) -> &Protocol {
         &self.protocol
     }
 
@@ -184,7 +184,7 @@ impl RepoAddress {
     }
 
     /// Adds the user and the password of the URL, unless `access` has a secret of its own.
-    pub(crate) fn add_credentials(&self, access: &mut Access) {
+    pub fn add_credentials(&self, access: &mut Access) {
         let Some(userinfo) = self.userinfo.as_ref().filter(|_| access.password.is_none() && access.token.is_none())
         else {
             return;
@@ -198,44 +198,44 @@ impl RepoAddress {
     }
 
     /// Whether it is an `http` or `https` URL.
-    pub(crate) fn is_http(&self) -> bool {
+    pub fn is_http(&self) -> bool {
         self.protocol == Protocol::Http
     }
 
     /// Whether the URL contains a user or a password.
-    pub(crate) fn has_credentials(&self) -> bool {
+    pub fn has_credentials(&self) -> bool {
         self.userinfo.is_some()
     }
 
     /// Whether the server gets the password or the token of the settings.
-    pub(crate) fn receives_passwords(&self) -> bool {
+    pub fn receives_passwords(&self) -> bool {
         matches!(self.protocol, Protocol::Http) && !self.has_credentials()
     }
 
     /// Whether credentials are sent unencrypted.
-    pub(crate) fn is_plain_http(&self) -> bool {
+    pub fn is_plain_http(&self) -> bool {
         self.server.starts_with("http://")
     }
 
     /// Whether both addresses name the same repository, with whatever user.
-    pub(crate) fn is_same_repository(&self, other: &Self) -> bool {
+    pub fn is_same_repository(&self, other: &Self) -> bool {
         self.is_on_same_server(other) && self.path() == other.path()
     }
 
     /// Whether both have the same path on their servers, as `https` and `ssh` addresses of one
     /// repository usually do.
-    pub(crate) fn has_path_of(&self, other: &Self) -> bool {
+    pub fn has_path_of(&self, other: &Self) -> bool {
         self.path() == other.path()
     }
 
     /// Whether both have the same scheme, host and port, so that credentials for one may be sent to
     /// the other.
-    pub(crate) fn is_on_same_server(&self, other: &Self) -> bool {
+    pub fn is_on_same_server(&self, other: &Self) -> bool {
         self.server == other.server
     }
 
     /// The web server at the same host. `None` for a local path.
-    pub(crate) fn web_server(&self) -> Option<String> {
+    pub fn web_server(&self) -> Option<String> {
         match &self.protocol {
             Protocol::Http => Some(self.server.clone()),
             Protocol::Git | Protocol::Ssh { .. } => {
@@ -246,7 +246,7 @@ impl RepoAddress {
     }
 
     /// The path on the server in one spelling, to compare it.
-    pub(crate) fn path(&self) -> &str {
+    pub fn path(&self) -> &str {
         let path = match (&self.protocol, self.text.split_once("://")) {
             (Protocol::Local(_), _) => &self.text,
             (_, Some((_, rest))) => rest.split_once('/').map_or("", |(_, path)| path),
@@ -287,7 +287,7 @@ fn percent_decoded(text: &str) -> String {
 
 /// Whether two addresses can name the same repository. A repository may have one address for https
 /// and one for ssh.
-pub(crate) fn is_same_repository(a: &str, b: &str) -> bool {
+pub fn is_same_repository(a: &str, b: &str) -> bool {
     let [a, b] = [a, b].map(|address| RepoAddress::parse(address, Path::new("/")));
     matches!((a, b), (Ok(a), Ok(b)) if a.has_path_of(&b))
 }

@@ -31,7 +31,7 @@ impl Default for NetworkLimits {
 
 /// Why a child process has failed.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum ChildFailure {
+pub enum ChildFailure {
     /// It did not end in time.
     TimedOut(Duration),
     /// It has reported an error. The end of its output.
@@ -61,7 +61,7 @@ const MAX_OUTPUT: usize = 4096;
 /// and `variables`.
 ///
 /// `first` is the time limit for the first output, and `total` the one for everything after it.
-pub(crate) fn run(
+pub fn run(
     directory: &Path,
     command: &[&str],
     variables: &[(String, String)],

@@ -95,7 +95,7 @@ pub(super) fn trailer(
 }
 
 /// The value of a trailer in a commit message. `None`: the message does not have the trailer.
-pub(crate) fn trailer_of(message: &str, name: &str) -> Option<String> {
+pub fn trailer_of(message: &str, name: &str) -> Option<String> {
     let trailers = git2::message_trailers_strs(message).ok()?;
     let found = trailers.iter().find(|(key, _)| key.eq_ignore_ascii_case(name))?;
     Some(found.1.to_owned())

@@ -106,7 +106,7 @@ pub enum RepositoryError {
 
 impl RepositoryError {
     /// The cause, without the address.
-    pub(crate) fn why(&self) -> String {
+    pub fn why(&self) -> String {
         match self {
             Self::Unreachable { why, .. }
             | Self::Unauthorized { why, .. }

@@ -54,10 +54,7 @@ impl IgnoreFiles {
     }
 
     /// The files of `snapshot` that its ignore files do not name.
-    pub(crate) async fn apply(
-        repository: &dyn Repository,
-        mut snapshot: Snapshot,
-    ) -> Result<Snapshot, RepositoryError> {
+    pub async fn apply(repository: &dyn Repository, mut snapshot: Snapshot) -> Result<Snapshot, RepositoryError> {
         let mut ignored = Self::default();
         for (path, blob) in snapshot.files.iter().filter(|(path, _)| Self::is_ignore_file(path)) {
             let content = repository.read(std::slice::from_ref(blob), Self::MAX_BYTES as u64).await?;

@@ -81,7 +81,7 @@ impl CommitMessage {
 }
 
 /// A message whose subject begins with `prefix`, for servers with rules on subjects.
-pub(crate) fn with_prefix(prefix: Option<&str>, message: &str) -> String {
+pub fn with_prefix(prefix: Option<&str>, message: &str) -> String {
     prefix.map_or_else(|| message.to_owned(), |prefix| format!("{} {message}", one_line(prefix)))
 }
 

@@ -36,16 +36,16 @@ pub mod working_tree;
 
 pub use access::{Access, Proxy, Secret, SecretLocation, TokenScheme};
 pub use address::{AddressError, RepoAddress};
-pub(crate) use address::{Protocol, is_same_repository};
+pub use address::{Protocol, is_same_repository};
 pub use command::NetworkLimits;
-pub(crate) use command::{ChildFailure, run as run_limited};
-pub(crate) use commit::trailer_of;
+pub use command::{ChildFailure, run as run_limited};
+pub use commit::trailer_of;
 pub use error::RepositoryError;
 pub use ignore_file::IgnoreFiles;
-pub(crate) use merge::merge_file;
+pub use merge::merge_file;
 pub use message::CommitMessage;
-pub(crate) use message::with_prefix;
-pub(crate) use proposal::TokenIssuer;
+pub use message::with_prefix;
+pub use proposal::TokenIssuer;
 pub use proposal::{Proposal, ProposedCommit};
 pub use revision::{Revision, SkippedEntry, Snapshot};
 
@@ -305,6 +305,6 @@ fn has_ending(name: &str, endings: &[&str]) -> bool {
 }
 
 /// Whether git accepts a full reference name, such as `refs/heads/main`.
-pub(crate) fn is_ref_name(name: &str) -> bool {
+pub fn is_ref_name(name: &str) -> bool {
     git2::Reference::is_valid_name(name)
 }

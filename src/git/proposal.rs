@@ -42,7 +42,7 @@ pub struct ProposedCommit {
 
 /// Issues tokens that expire, such as those of a GitHub App.
 #[async_trait]
-pub(crate) trait TokenIssuer: std::fmt::Debug + Send + Sync {
+pub trait TokenIssuer: std::fmt::Debug + Send + Sync {
     /// A token that is valid for some more minutes.
     async fn token(&self) -> Result<Secret, String>;
 }

@@ -108,12 +108,12 @@ impl WorkingTree {
     }
 
     /// Whether the directory is the root of a repository.
-    pub(crate) fn is_repository(&self) -> bool {
+    pub fn is_repository(&self) -> bool {
         self.ignored.is_some()
     }
 
     /// Whether Serin can read only the files of the repository, and not its commits.
-    pub(crate) fn has_unreadable_commits(&self) -> bool {
+    pub fn has_unreadable_commits(&self) -> bool {
         matches!(self.ignored, Some(IgnoredPaths::Listed(_)))
     }
 
@@ -144,7 +144,7 @@ impl WorkingTree {
         }
     }
 
-    pub(crate) fn skipping_unreadable(self) -> Self {
+    pub fn skipping_unreadable(self) -> Self {
         Self { skips_unreadable: true, ..self }
     }
 

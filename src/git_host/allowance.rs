@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use jiff::{SignedDuration, Timestamp};
 use parking_lot::Mutex;
 
-use super::HostKind;
+use super::{GITHUB, HostProgram};
 
 const MINUTE: SignedDuration = SignedDuration::from_mins(1);
 const HOUR: SignedDuration = SignedDuration::from_hours(1);
@@ -22,32 +22,32 @@ const LIMITS: [(HostCall, SignedDuration, [usize; 3]); 3] = [
 
 /// What a call is for, most urgent first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Urgency {
+pub enum Urgency {
     Rollback,
     OtherDecision,
     Information,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum HostCall {
+pub enum HostCall {
     Read,
     Write,
 }
 
 /// The calls to one host during the last hour. All its sources share them.
 #[derive(Debug)]
-pub(crate) struct Allowance(Option<Mutex<[VecDeque<Timestamp>; 2]>>);
+pub struct Allowance(Option<Mutex<[VecDeque<Timestamp>; 2]>>);
 
 impl Allowance {
-    pub(crate) fn new(kind: HostKind) -> Self {
-        Self((kind == HostKind::GitHub).then(Mutex::default))
+    pub fn new(program: &'static HostProgram) -> Self {
+        Self((*program == GITHUB).then(Mutex::default))
     }
 
     /// Counts a call.
     ///
     /// # Errors
     /// The time at which the limits allow it.
-    pub(crate) fn spend(&self, call: HostCall, urgency: Urgency, now: Timestamp) -> Result<(), Timestamp> {
+    pub fn spend(&self, call: HostCall, urgency: Urgency, now: Timestamp) -> Result<(), Timestamp> {
         let Some(all) = &self.0 else { return Ok(()) };
         let calls = &mut all.lock()[call as usize];
         // The clock may have been set back.
@@ -63,7 +63,7 @@ impl Allowance {
     }
 
     /// Counts the further pages of a list.
-    pub(crate) fn add_pages(&self, items: usize, now: Timestamp) {
+    pub fn add_pages(&self, items: usize, now: Timestamp) {
         self.0.iter().for_each(|all| all.lock()[HostCall::Read as usize].extend(vec![now; items / 100]));
     }
 }
@@ -74,7 +74,7 @@ mod tests {
 
     #[test]
     fn a_thousand_promotions_stay_within_the_limits_and_delay_no_rollback() {
-        let (allowance, mut now, mut writes) = (Allowance::new(HostKind::GitHub), Timestamp::UNIX_EPOCH, Vec::new());
+        let (allowance, mut now, mut writes) = (Allowance::new(&GITHUB), Timestamp::UNIX_EPOCH, Vec::new());
         for number in 1..=1000 {
             while let Err(at) = allowance.spend(HostCall::Write, Urgency::OtherDecision, now) {
                 now = at;

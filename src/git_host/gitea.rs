@@ -13,15 +13,13 @@ use serde_json::json;
 use super::api::{Api, escaped};
 use super::github::read_request;
 use super::{
-    CommitStatus, GitHost, HostError, HostKind, HostProgram, HostSettings, MergeMethod, MergeObstacle, PullRequest,
-    RequestText, owner_and_name,
+    CommitStatus, GitHost, HostError, HostProgram, HostSettings, MergeMethod, MergeObstacle, PullRequest, RequestText,
+    owner_and_name,
 };
 use crate::ids::{BranchName, CommitSha};
 
-pub(super) const HOST: HostProgram = HostProgram {
+pub static GITEA: HostProgram = HostProgram {
     names: &["gitea", "forgejo"],
-    kind: HostKind::Gitea,
-    recognizes: |_| true,
     locate: owner_and_name,
     client: |settings, _| Arc::new(Gitea::new(settings)),
 };

@@ -8,18 +8,13 @@ use serde_json::{Value, json};
 
 use super::api::{self, Api, escaped, unexpected};
 use super::{
-    CommitState, CommitStatus, GitHost, HostError, HostKind, HostProgram, HostSettings, MergeMethod, MergeObstacle,
-    PullRequest, RequestState, RequestText, owner_and_name,
+    CommitState, CommitStatus, GitHost, HostError, HostProgram, HostSettings, MergeMethod, MergeObstacle, PullRequest,
+    RequestState, RequestText, owner_and_name,
 };
 use crate::ids::{BranchName, CommitSha};
 
-pub(super) const HOST: HostProgram = HostProgram {
-    names: &["github"],
-    kind: HostKind::GitHub,
-    recognizes: |_| true,
-    locate: owner_and_name,
-    client: |settings, _| Arc::new(GitHub::new(settings)),
-};
+pub static GITHUB: HostProgram =
+    HostProgram { names: &["github"], locate: owner_and_name, client: |settings, _| Arc::new(GitHub::new(settings)) };
 
 /// The rules that refuse a push of a new commit.
 const BLOCKING_RULES: [&str; 5] =

@@ -13,15 +13,13 @@ use serde_json::{Value, json};
 
 use super::api::{self, Api, escaped, unexpected};
 use super::{
-    CommitState, CommitStatus, GitHost, HostError, HostFault, HostKind, HostProgram, HostSettings, MergeMethod,
-    MergeObstacle, PullRequest, RequestState, RequestText,
+    CommitState, CommitStatus, GitHost, HostError, HostFault, HostProgram, HostSettings, MergeMethod, MergeObstacle,
+    PullRequest, RequestState, RequestText,
 };
 use crate::ids::{BranchName, CommitSha};
 
-pub(super) const HOST: HostProgram = HostProgram {
+pub static GITLAB: HostProgram = HostProgram {
     names: &["gitlab"],
-    kind: HostKind::GitLab,
-    recognizes: |_| true,
     // Groups can be nested.
     locate: |_, path| path.to_owned(),
     client: |settings, branch| Arc::new(GitLab::new(settings, branch)),

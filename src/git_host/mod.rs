@@ -10,14 +10,14 @@
 //! 2. Write the schema of the Helm chart again: `UPDATE_SCHEMA=1 cargo test --lib settings::list`.
 //! 3. If its webhooks carry their signature or token in a new header, add that to `web/hook.rs`.
 
-pub(crate) mod allowance;
+pub mod allowance;
 mod api;
 mod gitea;
 mod github;
 mod github_app;
 mod gitlab;
 pub mod simulated;
-pub(crate) mod status;
+pub mod status;
 
 use std::fmt;
 use std::path::PathBuf;
@@ -36,17 +36,17 @@ use github_app::AppTokens;
 pub use crate::decision::request::RequestText;
 pub use status::{CommitState, CommitStatus};
 
-pub(crate) const HOSTS: &[HostProgram] = &[github::HOST, gitlab::HOST, gitea::HOST];
+pub use gitea::GITEA;
+pub use github::GITHUB;
+pub use gitlab::GITLAB;
+
+const HOSTS: [&HostProgram; 3] = [&GITHUB, &GITLAB, &GITEA];
 
 /// A program that git hosts run, such as GitLab.
-pub(crate) struct HostProgram {
+#[derive(Debug)]
+pub struct HostProgram {
     /// Its names in `host.type`. The status branch has the first.
-    pub(crate) names: &'static [&'static str],
-    /// [`HostKind`] is released and cannot grow, so a new program shares [`HostKind::Gitea`], which
-    /// has no special cases.
-    pub(crate) kind: HostKind,
-    /// Distinguishes it from the earlier programs of the same kind, by the URL and the repository.
-    recognizes: fn(&HostSettings) -> bool,
+    pub names: &'static [&'static str],
     /// Returns [`HostSettings::repository`] for the path in the address of a repository. It may
     /// also correct [`HostSettings::url`].
     locate: fn(&mut Url, &str) -> String,
@@ -54,22 +54,33 @@ pub(crate) struct HostProgram {
     client: fn(&HostSettings, Option<BranchName>) -> Arc<dyn GitHost>,
 }
 
+impl PartialEq for HostProgram {
+    fn eq(&self, other: &Self) -> bool {
+        self.names == other.names
+    }
+}
+
+impl Eq for HostProgram {}
+
 impl HostProgram {
     /// All programs by each of their names.
-    pub(crate) fn by_name() -> impl Iterator<Item = (&'static str, &'static Self)> {
-        HOSTS.iter().flat_map(|host| host.names.iter().map(move |name| (*name, host)))
+    pub fn by_name() -> impl Iterator<Item = (&'static str, &'static Self)> {
+        HOSTS.into_iter().flat_map(|host| host.names.iter().map(move |name| (*name, host)))
     }
 
     /// All names, as in `github, gitlab or gitea`.
-    pub(crate) fn choices() -> String {
+    pub fn choices() -> String {
         let names: Vec<&str> = Self::by_name().map(|(name, _)| name).collect();
         let (last, others) = names.split_last().expect("there are hosts");
         format!("{} or {last}", others.join(", "))
     }
 
-    /// See [`HostSettings::new`].
-    pub(crate) fn settings(
-        &self,
+    /// The settings for a repository. Without a `url`, the host is the server of `repo`.
+    ///
+    /// # Errors
+    /// If the address does not name a repository on a host.
+    pub fn settings(
+        &'static self,
         repo: &RepoAddress,
         url: Option<Url>,
         access: Access,
@@ -80,8 +91,8 @@ impl HostProgram {
         let mut url = url.map_or_else(|| Url::parse(&server), Ok).map_err(|error| error.to_string())?;
         let below = repo.path().strip_prefix(&format!("{}/", url.path().trim_matches('/')));
         let repository = (self.locate)(&mut url, below.unwrap_or(repo.path()));
-        let settings = HostSettings { kind: self.kind, url, repository, access, app: None };
-        if !settings.repository.contains('/') || !(self.recognizes)(&settings) {
+        let settings = HostSettings { program: self, url, repository, access, app: None };
+        if !settings.repository.contains('/') {
             return Err(format!("expected OWNER/NAME as the path of the repository, got {:?}", settings.repository));
         }
         Ok(settings)
@@ -96,22 +107,10 @@ fn owner_and_name(url: &mut Url, path: &str) -> String {
     path[at + 1..].to_owned()
 }
 
-/// The family of the program that a git host runs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum HostKind {
-    /// GitHub, or GitHub Enterprise.
-    GitHub,
-    /// GitLab.
-    GitLab,
-    /// Gitea, or Forgejo.
-    Gitea,
-}
-
 /// How to reach the API for a repository.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HostSettings {
-    /// The kind of host.
-    pub kind: HostKind,
+    pub program: &'static HostProgram,
     /// The address of its web pages.
     pub url: Url,
     /// The path of the repository below it, such as `team/config`.
@@ -132,28 +131,23 @@ pub struct GitHubApp {
 }
 
 impl HostSettings {
-    /// The program that the host runs.
-    pub(crate) fn program(&self) -> &'static HostProgram {
-        HOSTS.iter().rfind(|host| host.kind == self.kind && (host.recognizes)(self)).expect("each kind has a program")
-    }
-
     /// A client of the API. It connects with its first call.
     pub fn client(&self) -> Arc<dyn GitHost> {
         self.client_for(None)
     }
 
     /// Like [`Self::client`]. `branch` has the commits that get a status.
-    pub(crate) fn client_for(&self, branch: Option<BranchName>) -> Arc<dyn GitHost> {
-        (self.program().client)(self, branch)
+    pub fn client_for(&self, branch: Option<BranchName>) -> Arc<dyn GitHost> {
+        (self.program.client)(self, branch)
     }
 
     /// Whether GitHub is known to accept only verified commits on a branch.
-    pub(crate) async fn requires_signatures(&self, branch: &BranchName) -> bool {
-        self.kind == HostKind::GitHub && github::GitHub::new(self).requires_signatures(branch).await == Ok(true)
+    pub async fn requires_signatures(&self, branch: &BranchName) -> bool {
+        *self.program == GITHUB && github::GitHub::new(self).requires_signatures(branch).await == Ok(true)
     }
 
     /// Issues the tokens of the app, if there is one.
-    pub(crate) fn issuer(&self) -> Option<Arc<dyn TokenIssuer>> {
+    pub fn issuer(&self) -> Option<Arc<dyn TokenIssuer>> {
         Some(Arc::new(AppTokens::new(self, self.app.clone()?)))
     }
 
@@ -164,7 +158,7 @@ impl HostSettings {
     }
 
     /// The address of a path on the host.
-    pub(crate) fn below(&self, path: &str) -> String {
+    pub fn below(&self, path: &str) -> String {
         format!("{}/{path}", self.url.as_str().trim_end_matches('/'))
     }
 }
@@ -229,7 +223,7 @@ pub enum MergeMethod {
 }
 
 impl MergeMethod {
-    pub(crate) fn as_str(self) -> &'static str {
+    pub fn as_str(self) -> &'static str {
         match self {
             Self::Merge => "merge",
             Self::Squash => "squash",
@@ -249,7 +243,7 @@ pub enum MergeObstacle {
 
 impl MergeObstacle {
     /// The host computes in the background whether it can merge, and will know in a moment.
-    pub(crate) fn undecided() -> Self {
+    pub fn undecided() -> Self {
         Self::Other("the git host is still checking it".to_owned())
     }
 }
@@ -354,27 +348,29 @@ mod tests {
 
     #[test]
     fn the_address_of_a_repository_leads_to_its_host() {
-        let found = |kind, repo: &str, url: Option<&str>| {
+        let found = |program: &'static HostProgram, repo: &str, url: Option<&str>| {
             let repo = RepoAddress::parse(repo, Path::new("/")).unwrap();
-            let settings = HostSettings::new(kind, &repo, url.map(|url| url.parse().unwrap()), Access::default());
+            let settings = program.settings(&repo, url.map(|url| url.parse().unwrap()), Access::default());
             settings.map_or_else(|why| why, |it| format!("{} {}", github::api_root(&it), it.repository))
         };
-        use HostKind::{GitHub, GitLab, Gitea};
-        assert_eq!(found(GitHub, "git@github.com:a/b.git", None), "https://api.github.com a/b");
-        assert_eq!(found(GitHub, "ssh://git@ssh.github.com:443/a/b.git", None), "https://api.github.com a/b");
-        assert_eq!(found(GitHub, "https://acme.ghe.com/a/b", None), "https://api.acme.ghe.com a/b");
-        assert_eq!(found(GitHub, "ssh://git@git.example:22/a/b", None), "https://git.example/api/v3 a/b");
-        assert_eq!(found(Gitea, "http://git.example:3000/git/a/b", None), "http://git.example:3000/git/api/v3 a/b");
-        assert_eq!(found(GitLab, "https://git.example/a/b/c.git", None), "https://git.example/api/v3 a/b/c");
+        assert_eq!(found(&GITHUB, "git@github.com:a/b.git", None), "https://api.github.com a/b");
+        assert_eq!(found(&GITHUB, "ssh://git@ssh.github.com:443/a/b.git", None), "https://api.github.com a/b");
+        assert_eq!(found(&GITHUB, "https://acme.ghe.com/a/b", None), "https://api.acme.ghe.com a/b");
+        assert_eq!(found(&GITHUB, "ssh://git@git.example:22/a/b", None), "https://git.example/api/v3 a/b");
+        assert_eq!(found(&GITEA, "http://git.example:3000/git/a/b", None), "http://git.example:3000/git/api/v3 a/b");
+        assert_eq!(found(&GITLAB, "https://git.example/a/b/c.git", None), "https://git.example/api/v3 a/b/c");
         let url = Some("https://web.example/lab");
-        assert_eq!(found(GitLab, "https://git.example/lab/a/b", url), "https://web.example/lab/api/v3 a/b");
-        assert_eq!(found(GitLab, "git@git.example:a/b", url), "https://web.example/lab/api/v3 a/b");
-        assert!(found(Gitea, "https://git.example/b", None).starts_with("expected OWNER/NAME"));
-        assert!(found(Gitea, "/srv/a/b", None).contains("on this machine"));
+        assert_eq!(found(&GITLAB, "https://git.example/lab/a/b", url), "https://web.example/lab/api/v3 a/b");
+        assert_eq!(found(&GITLAB, "git@git.example:a/b", url), "https://web.example/lab/api/v3 a/b");
+        assert!(found(&GITEA, "https://git.example/b", None).starts_with("expected OWNER/NAME"));
+        assert!(found(&GITEA, "/srv/a/b", None).contains("on this machine"));
     }
 
     /// The settings for a server that gives these answers, and the bodies that it has got.
-    async fn scripted(kind: HostKind, answers: Vec<(u16, Value)>) -> (HostSettings, Arc<Mutex<Vec<Value>>>) {
+    async fn scripted(
+        program: &'static HostProgram,
+        answers: Vec<(u16, Value)>,
+    ) -> (HostSettings, Arc<Mutex<Vec<Value>>>) {
         let bodies = Arc::new(Mutex::new(Vec::new()));
         let seen = Arc::clone(&bodies);
         let answer = move |body: String| {
@@ -389,7 +385,7 @@ mod tests {
         tokio::spawn(axum::serve(listener, axum::Router::new().fallback(answer)).into_future());
         let mut access = Access::default();
         repo.add_credentials(&mut access);
-        (HostSettings::new(kind, &repo, None, access).unwrap(), bodies)
+        (program.settings(&repo, None, access).unwrap(), bodies)
     }
 
     fn status(state: CommitState) -> CommitStatus {
@@ -401,7 +397,7 @@ mod tests {
         let (created, none) = (json!({"pipeline_id": 7}), Value::Null);
         let checking = json!({"detailed_merge_status": "checking"});
         let answers = [(201, &created), (409, &none), (404, &none), (201, &created), (200, &checking), (401, &none)];
-        let (host, bodies) = scripted(HostKind::GitLab, answers.map(|(code, it)| (code, it.clone())).into()).await;
+        let (host, bodies) = scripted(&GITLAB, answers.map(|(code, it)| (code, it.clone())).into()).await;
         let (host, commit) = (host.client_for(Some(BranchName::new("main"))), CommitSha::new("c"));
         host.set_status(&commit, &status(CommitState::Pending)).await.unwrap();
         host.set_status(&commit, &status(CommitState::Success)).await.unwrap_err();
@@ -416,7 +412,7 @@ mod tests {
     #[tokio::test]
     async fn github_gets_no_emoji_and_may_not_know_yet_whether_it_can_merge() {
         let answers = vec![(201, json!({})), (200, json!({"mergeable_state": "unknown"}))];
-        let (host, bodies) = scripted(HostKind::GitHub, answers).await;
+        let (host, bodies) = scripted(&GITHUB, answers).await;
         let host = host.client();
         host.set_status(&CommitSha::new("c"), &status(CommitState::Failure)).await.unwrap();
         assert_eq!(bodies.lock()[0]["description"], "äb");
@@ -426,7 +422,7 @@ mod tests {
     #[tokio::test]
     async fn the_rule_for_signatures_is_found_among_others() {
         let answers = vec![(200, json!([{"type": "pull_request"}, {"type": "required_signatures"}])), (200, json!([]))];
-        let (settings, _) = scripted(HostKind::GitHub, answers).await;
+        let (settings, _) = scripted(&GITHUB, answers).await;
         assert!(settings.requires_signatures(&BranchName::new("main")).await);
         assert!(!settings.requires_signatures(&BranchName::new("next")).await);
     }

@@ -75,12 +75,12 @@ impl SimulatedHost {
 
     /// From now on, the first question about a merge into a new tip gets no answer.
     #[cfg(test)]
-    pub(crate) fn check_in_background(&self) {
+    pub fn check_in_background(&self) {
         self.state.lock().checked = Some(BTreeSet::new());
     }
 
     #[cfg(test)]
-    pub(crate) fn refuse_statuses(&self, refusals: StatusRefusals) {
+    pub fn refuse_statuses(&self, refusals: StatusRefusals) {
         self.state.lock().status_refusals = Some(refusals);
     }
 

@@ -127,7 +127,7 @@ impl LoadedFile {
     }
 
     /// Its valid objects.
-    pub(crate) fn valid_objects(&self) -> impl Iterator<Item = Arc<Object>> {
+    pub fn valid_objects(&self) -> impl Iterator<Item = Arc<Object>> {
         self.objects.iter().filter_map(|object| Some(object.manifest.as_ref()?.object()))
     }
 
@@ -211,13 +211,7 @@ pub fn is_manifest(path: &TreePath) -> bool {
 
 /// A diagnostic about a field of an object whose manifest is valid. `add_positions` finds the
 /// line of the field.
-pub(crate) fn about_field(
-    key: &ObjectKey,
-    manifest: &Manifest,
-    rule: CheckRule,
-    field: &str,
-    message: String,
-) -> Diagnostic {
+pub fn about_field(key: &ObjectKey, manifest: &Manifest, rule: CheckRule, field: &str, message: String) -> Diagnostic {
     let diagnostic = Diagnostic::new(Position { line: manifest.line, column: 1 }, rule, field, message);
     Diagnostic { file: manifest.file.clone(), object: Some(key.clone()), ..diagnostic }
 }

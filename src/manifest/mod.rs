@@ -19,48 +19,49 @@
 //! | `checks` | checks what depends on several manifests, such as the content of a pack |
 
 mod assemble;
-pub(crate) mod checks;
+pub mod checks;
 mod file;
 mod kinds;
-pub(crate) mod load;
+pub mod load;
 mod recipe;
-pub(crate) mod rules;
+pub mod rules;
 mod schema;
 mod syntax;
 mod test_files;
-pub(crate) mod workload;
+pub mod workload;
 
 #[cfg(test)]
 mod tests;
 
-pub(crate) use assemble::SkippedObjects;
+pub use assemble::SkippedObjects;
 pub use assemble::{Assembly, Desired, assemble};
 pub use checks::changes::{check_edits, restart_note};
-pub(crate) use checks::changes::{check_edits_of_pods, users_of};
-pub(crate) use checks::omnia_images::check_images;
-pub(crate) use checks::pack::{ACCEPT_INVALID_PACK, PackCheck, has_invalid_candidate, place_in_manifest};
-pub(crate) use checks::references::{FileFields, unresolved};
+pub use checks::changes::{check_edits_of_pods, users_of};
+pub use checks::omnia_images::check_images;
+pub use checks::pack::{ACCEPT_INVALID_PACK, PackCheck, has_invalid_candidate, place_in_manifest};
+pub use checks::references::{FileFields, unresolved};
 pub use checks::references::{add_positions, check_references, rejected_before};
-pub(crate) use file::about_field;
+pub use file::about_field;
 pub use file::{LoadedFile, MANIFEST_EXTENSIONS, Manifest, POLICY_FILE, is_manifest};
 pub use load::file_words::FileWords;
 pub use load::limits::SourceUsage;
-pub(crate) use load::list::objects_in;
-pub(crate) use load::object_rules::{is_config_map_key, propose_all_kinds};
+pub use load::list::objects_in;
+pub use load::object_rules::{is_config_map_key, propose_all_kinds};
 pub use recipe::BuildTool;
-pub(crate) use recipe::{ChartSettings, Recipe};
+pub use recipe::{ChartSettings, Recipe};
 pub use rules::{DEFAULT_MAX_FILE_BYTES, DEFAULT_OWN_NAMESPACE, KindRule, Namespaces};
-pub(crate) use rules::{SkipRule, kind_name};
+pub use rules::{SkipRule, kind_name};
 pub use syntax::diagnostic::{CheckRule, Diagnostic, DiagnosticSeverity};
-pub(crate) use syntax::documents::{Document, documents, only_documents_at};
-pub(crate) use syntax::look_alikes::misplaced_character;
-pub(crate) use syntax::names::{check_label_value, check_qualified_name};
-pub(crate) use syntax::node::{Content, MapEntry, Node, pointer_of};
-pub(crate) use syntax::parse::{ParseBudget, check_keys, parse_document, parse_strings};
-pub(crate) use test_files::cases::{file_notes, read_cases, skipped_lines};
+pub use syntax::documents::{Document, documents, only_documents_at};
+pub use syntax::look_alikes::misplaced_character;
+pub use syntax::names::{check_label_value, check_qualified_name};
+pub use syntax::node::{Content, MapEntry, Node, pointer_of};
+pub use syntax::parse::{ParseBudget, check_keys, parse_document, parse_strings};
+pub use test_files::cases::{file_notes, read_cases, skipped_lines};
 
 pub use crate::api::version::OnEdit;
-pub use crate::released::manifest::{Rules, changed_in_use, load_file};
+pub use load::load_file;
+pub use rules::Rules;
 pub use schema::Schemas;
 pub use syntax::source_text::{Position, Snippet};
-pub(crate) use workload::{DeploymentLinks, find_parts};
+pub use workload::{DeploymentLinks, find_parts};

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 /// The tool that renders the manifests of a source, with its settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Recipe {
+pub enum Recipe {
     Kustomize,
     Helm(ChartSettings),
 }
@@ -26,11 +26,11 @@ impl From<BuildTool> for Recipe {
 }
 
 impl Recipe {
-    pub(crate) fn as_tool(&self) -> Option<BuildTool> {
+    pub fn as_tool(&self) -> Option<BuildTool> {
         matches!(self, Self::Kustomize).then_some(BuildTool::Kustomize)
     }
 
-    pub(crate) fn chart(&self) -> Option<&ChartSettings> {
+    pub fn chart(&self) -> Option<&ChartSettings> {
         let Self::Helm(chart) = self else { return None };
         Some(chart)
     }
@@ -40,33 +40,33 @@ impl Recipe {
 /// to the directory of the source.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub(crate) struct ChartSettings {
+pub struct ChartSettings {
     /// The directory of the chart. `None`: the only one in the source.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) chart: Option<String>,
+    pub chart: Option<String>,
     /// `None`: the name of the chart.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) release_name: Option<String>,
+    pub release_name: Option<String>,
     /// Each overrides the chart's `values.yaml` and the files before it.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) values_files: Vec<String>,
-    pub(crate) kube_version: String,
+    pub values_files: Vec<String>,
+    pub kube_version: String,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) api_versions: Vec<String>,
+    pub api_versions: Vec<String>,
     /// The kinds that another tool applies, as `Kind` or `Kind.group`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) skip_kinds: Vec<String>,
+    pub skip_kinds: Vec<String>,
     /// The arguments of `helm --set`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) set: Vec<String>,
+    pub set: Vec<String>,
     /// Whether a violation of `values.schema.json` refuses the commit.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) enforce_schema: bool,
+    pub enforce_schema: bool,
 }
 
 impl ChartSettings {
     /// The keys of the settings with their values, as flags would give them.
-    pub(crate) fn as_given(&self) -> [(&'static str, Option<String>); 8] {
+    pub fn as_given(&self) -> [(&'static str, Option<String>); 8] {
         let list = |items: &[String]| Some(items.join(",")).filter(|text| !text.is_empty());
         [
             ("sources[].helm.chart", self.chart.clone()),

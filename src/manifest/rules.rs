@@ -24,38 +24,38 @@ pub const DEFAULT_OWN_NAMESPACE: &str = "serin";
 
 /// What a source may apply, from its settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Rules {
+pub struct Rules {
     /// The allowed kinds.
-    pub(crate) kinds: Vec<KindRule>,
+    pub kinds: Vec<KindRule>,
     /// The allowed namespaces. [`Namespaces::Any`] includes neither `kube-*` nor `own_namespace`.
-    pub(crate) namespaces: Namespaces,
+    pub namespaces: Namespaces,
     /// The namespace that Serin runs in.
-    pub(crate) own_namespace: String,
+    pub own_namespace: String,
     /// Whether test conversations go through the API server.
-    pub(crate) forwards_ports: bool,
+    pub forwards_ports: bool,
     /// The ServiceAccounts that the pods of agents may run as, besides the one of each agent.
-    pub(crate) service_accounts: Vec<String>,
+    pub service_accounts: Vec<String>,
     /// The kinds whose existing objects are taken over, besides those of `omnia.altairalabs.ai`.
-    pub(crate) adopt_kinds: Vec<KindRule>,
+    pub adopt_kinds: Vec<KindRule>,
     /// The objects that Serin neither applies nor deletes.
-    pub(crate) skip: Vec<SkipRule>,
+    pub skip: Vec<SkipRule>,
     /// What an edit of an agent's versions does, unless the agent has an annotation that says so.
-    pub(crate) on_edit: OnEdit,
+    pub on_edit: OnEdit,
     /// The preset of the agents that name none.
-    pub(crate) preset: Preset,
+    pub preset: Preset,
     /// The namespace of manifests without one.
-    pub(crate) default_namespace: String,
-    pub(crate) max_file_bytes: usize,
+    pub default_namespace: String,
+    pub max_file_bytes: usize,
     /// Whether this cluster promotes candidates. If not, it ignores candidates.
-    pub(crate) decides: bool,
+    pub decides: bool,
     /// The program that makes the manifests. `None`: they are the files.
-    pub(crate) build: Option<Recipe>,
+    pub build: Option<Recipe>,
     /// The files and directories outside of the source that a rollback may edit.
-    pub(crate) revert_paths: Vec<TreePath>,
+    pub revert_paths: Vec<TreePath>,
     /// The namespaces with the Applications, Kustomizations and HelmReleases of followed apps.
-    pub(crate) tool_namespaces: Vec<String>,
+    pub tool_namespaces: Vec<String>,
     /// Whether `rollout.after` counts. A simulation has no other cluster.
-    pub(crate) waits_for_others: bool,
+    pub waits_for_others: bool,
 }
 
 impl Default for Rules {
@@ -84,38 +84,38 @@ impl Default for Rules {
 
 impl Rules {
     /// Where the test conversations of its agents enter the pod network.
-    pub(crate) fn test_traffic(&self) -> TestTraffic<'_> {
+    pub fn test_traffic(&self) -> TestTraffic<'_> {
         if self.forwards_ports { TestTraffic::None } else { TestTraffic::From(&self.own_namespace) }
     }
 
     /// Whether the settings leave an object to another tool.
-    pub(crate) fn skips(&self, kind: &Kind, name: &str) -> bool {
+    pub fn skips(&self, kind: &Kind, name: &str) -> bool {
         let chart = self.build.as_ref().and_then(Recipe::chart);
         self.skip.iter().any(|rule| rule.matches(kind, name))
             || chart.is_some_and(|it| it.skip_kinds.contains(&kind_name(kind)))
     }
 
     /// Whether a document is not loaded, because of the settings or because it is an unneeded hook.
-    pub(crate) fn leaves_out(&self, kind: &Kind, name: &str, hook: Option<HookTime>) -> bool {
+    pub fn leaves_out(&self, kind: &Kind, name: &str, hook: Option<HookTime>) -> bool {
         hook == Some(HookTime::OtherEvent) || self.skips(kind, name)
     }
 
     /// The hint for leaving `more` objects to another tool. The flag replaces the setting.
     ///
     /// It never proposes to remove a manifest, because Argo CD or Flux would prune the object.
-    pub(crate) fn how_to_skip(&self, more: impl IntoIterator<Item = SkipRule>) -> String {
+    pub fn how_to_skip(&self, more: impl IntoIterator<Item = SkipRule>) -> String {
         let all = SkipRule::list(self.skip.iter().cloned().chain(more));
         format!("skip it with `--skip {all}`, or `skip` in the settings")
     }
 
     /// Whether `kind` is allowed. AgentRollouts never are, because only Serin writes them.
-    pub(crate) fn grants_kind(&self, kind: &Kind) -> bool {
+    pub fn grants_kind(&self, kind: &Kind) -> bool {
         !KindRule::one(&Kind::AGENT_ROLLOUT).matches(kind) && self.kinds.iter().any(|rule| rule.matches(kind))
     }
 
     /// Whether `namespace` is allowed. With access to the namespace of Serin or to those of
     /// Kubernetes, a manifest could take over the cluster, so the settings must name them.
-    pub(crate) fn grants_namespace(&self, namespace: &str) -> bool {
+    pub fn grants_namespace(&self, namespace: &str) -> bool {
         match &self.namespaces {
             Namespaces::Any => !namespace.starts_with("kube-") && namespace != self.own_namespace,
             named @ Namespaces::Only(_) => named.permit(namespace),
@@ -123,13 +123,13 @@ impl Rules {
     }
 
     /// Whether the pods of `agent` may run as the ServiceAccount `account`.
-    pub(crate) fn grants_account(&self, agent: &str, account: &str) -> bool {
+    pub fn grants_account(&self, agent: &str, account: &str) -> bool {
         account == facade_account(agent) || self.service_accounts.iter().any(|allowed| allowed == account)
     }
 
     /// The object that the cluster gets for a valid manifest. Without decisions, no candidate in it
     /// starts a rollout.
-    pub(crate) fn translate(&self, mut manifest: Object) -> Object {
+    pub fn translate(&self, mut manifest: Object) -> Object {
         let is_agent = manifest.is_of(&Kind::AGENT_RUNTIME);
         if is_agent {
             self.preset.set_default(&mut manifest);
@@ -158,7 +158,7 @@ impl Rules {
     }
 
     /// Whether an existing object of this kind is taken over if it belongs to no source.
-    pub(crate) fn adopts(&self, kind: &Kind) -> bool {
+    pub fn adopts(&self, kind: &Kind) -> bool {
         kind.group == Kind::AGENT_RUNTIME.group || self.adopt_kinds.iter().any(|rule| rule.matches(kind))
     }
 }
@@ -166,19 +166,19 @@ impl Rules {
 /// An entry of `skip`: `Kind.group` for all objects of a kind, or `Kind.group/name` for one.
 /// Without a group, a kind matches in any group, as in `kubectl`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct SkipRule(pub(crate) String);
+pub struct SkipRule(pub String);
 
 impl SkipRule {
-    pub(crate) fn of_kind(kind: &Kind) -> Self {
+    pub fn of_kind(kind: &Kind) -> Self {
         Self(kind_name(kind))
     }
 
-    pub(crate) fn of_object(kind: &Kind, name: &str) -> Self {
+    pub fn of_object(kind: &Kind, name: &str) -> Self {
         Self(format!("{}/{}", kind_name(kind), generator_of(name)))
     }
 
     /// The value of the flag.
-    pub(crate) fn list(rules: impl IntoIterator<Item = Self>) -> String {
+    pub fn list(rules: impl IntoIterator<Item = Self>) -> String {
         Vec::from_iter(BTreeSet::from_iter(rules).into_iter().map(|rule| rule.0)).join(",")
     }
 
@@ -247,7 +247,7 @@ impl KindRule {
 }
 
 /// A kind as the settings write it, such as `Job.batch`.
-pub(crate) fn kind_name(kind: &Kind) -> String {
+pub fn kind_name(kind: &Kind) -> String {
     KindRule::one(kind).to_string()
 }
 

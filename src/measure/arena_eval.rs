@@ -128,7 +128,7 @@ fn average(scores: &[f64]) -> f64 {
 }
 
 /// Why a request to session-api has failed.
-pub(crate) enum SessionApiError {
+pub enum SessionApiError {
     /// It has refused the token.
     Denied(String),
     Other(String),

@@ -24,7 +24,7 @@ const METRIC: &str = "omnia_agent_connections_active";
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Where these pods have their metrics.
-pub(crate) fn addresses(pods: &[Arc<Object>]) -> Vec<String> {
+pub fn addresses(pods: &[Arc<Object>]) -> Vec<String> {
     pods.iter().filter_map(|pod| metrics_address(pod)).collect()
 }
 
@@ -46,7 +46,7 @@ fn metrics_address(pod: &Object) -> Option<String> {
 
 /// The sum for all pods. `pods` has the address of each metrics port, such as `10.0.0.7:8081`.
 /// A path may follow; the default is `/metrics`.
-pub(crate) async fn count(client: &HttpClient, pods: &[String]) -> Result<MeasuredValue, String> {
+pub async fn count(client: &HttpClient, pods: &[String]) -> Result<MeasuredValue, String> {
     sum(join_all(pods.iter().map(|address| async { count_at(client, &metrics_url(address)?, None).await })).await)
 }
 
@@ -94,7 +94,7 @@ fn sum(results: Vec<Result<f64, String>>) -> Result<MeasuredValue, String> {
 }
 
 /// The open connections that the metrics of a facade tell, in the text format of Prometheus.
-pub(crate) fn open_connections(metrics: &str) -> f64 {
+pub fn open_connections(metrics: &str) -> f64 {
     let samples = metrics.lines().filter_map(|line| line.strip_prefix(METRIC));
     let samples = samples.filter(|rest| rest.starts_with(['{', ' ']));
     // A value may be followed by its time.

@@ -79,7 +79,7 @@ impl Credentials {
     }
 
     /// Reads a Secret for test conversations with `agent`. It has `agent` instead of `address`.
-    pub(crate) fn read_for_agent(secret: &Object, agent: &str) -> Result<Self, String> {
+    pub fn read_for_agent(secret: &Object, agent: &str) -> Result<Self, String> {
         let read = || match field(secret, "agent")? {
             Some(name) if name == agent => Self::of_agent(secret),
             _ => Err(format!("its key `agent` must be {agent:?}, the only agent that gets the credential")),
@@ -87,7 +87,7 @@ impl Credentials {
         read().map_err(|why| invalid(secret, &why))
     }
 
-    pub(crate) fn none() -> Self {
+    pub fn none() -> Self {
         Self {
             server: String::new(),
             headers: HeaderMap::new(),
@@ -105,7 +105,7 @@ impl Credentials {
     }
 
     /// Reads the keys for an agent, without checking which agent they are for.
-    pub(crate) fn of_agent(secret: &Object) -> Result<Self, String> {
+    pub fn of_agent(secret: &Object) -> Result<Self, String> {
         let mut credentials = Self::read_login(secret, String::new())?;
         // The job that renews a token or a header may keep its OAuth settings in the same Secret.
         let may_use_oauth = credentials.headers.is_empty()
@@ -118,10 +118,7 @@ impl Credentials {
     }
 
     /// Adds headers from the command line.
-    pub(crate) fn with_headers<'a>(
-        mut self,
-        headers: impl IntoIterator<Item = (&'a str, &'a str)>,
-    ) -> Result<Self, String> {
+    pub fn with_headers<'a>(mut self, headers: impl IntoIterator<Item = (&'a str, &'a str)>) -> Result<Self, String> {
         for (name, value) in headers {
             let header = HeaderName::try_from(name).map_err(|_| "a header has an invalid name")?;
             self.secrets.extend(value.strip_prefix("Bearer ").map(str::to_owned));
@@ -130,16 +127,16 @@ impl Credentials {
         Ok(self)
     }
 
-    pub(crate) fn has_account(&self) -> bool {
+    pub fn has_account(&self) -> bool {
         self.account.is_some()
     }
 
-    pub(crate) fn has_email_account(&self) -> bool {
+    pub fn has_email_account(&self) -> bool {
         self.account.as_ref().is_some_and(|account| account.username.contains('@'))
     }
 
     /// The other headers and the certificate authorities, for requests that must not log in.
-    pub(crate) fn without_account(&self) -> Self {
+    pub fn without_account(&self) -> Self {
         let mut headers = self.headers.clone();
         headers.remove(AUTHORIZATION);
         Self { headers, tls: self.tls.clone(), secrets: self.secrets.clone(), ..Self::none() }

@@ -12,21 +12,21 @@
 //! | `addresses` | which addresses a template may name |
 //! | `credentials` | the Secret for a server |
 
-pub(crate) mod access;
+pub mod access;
 mod addresses;
 mod arena_eval;
 mod client;
-pub(crate) mod connections;
-pub(crate) mod conversation;
+pub mod connections;
+pub mod conversation;
 mod credentials;
 mod discovery;
-pub(crate) mod no_value;
+pub mod no_value;
 mod oidc;
 mod places;
-pub(crate) mod port_forward;
+pub mod port_forward;
 mod prometheus;
-pub(crate) mod simulated;
-pub(crate) mod source;
+pub mod simulated;
+pub mod source;
 #[cfg(test)]
 mod tests;
 mod web;
@@ -45,14 +45,13 @@ use crate::measure::source::{MeasurementAttempt, into_attempt};
 use crate::rollout::input::measurement::{MeasuredDetails, MeasuredQuantity, MeasuredValue, MeasurementRequest};
 use crate::text::{one_line, shorten};
 
-pub use crate::released::measure::{MetricScript, MetricSource};
 pub use access::MeasurementAccess;
 pub use addresses::MetadataServices;
-pub(crate) use arena_eval::SessionApiError;
-pub(crate) use connections::open_connections;
+pub use arena_eval::SessionApiError;
+pub use connections::open_connections;
 pub use conversation::{FailedAnswers, FinishedConversations};
 pub use credentials::Credentials;
-pub(crate) use places::Places;
+pub use places::Places;
 pub use simulated::{AnswerScript, SimulatedMetrics};
 
 /// The maximum length of errors and warnings. They end up in statuses and commit messages.
@@ -93,7 +92,7 @@ impl From<MeasuredValue> for Observation {
 
 /// Takes measurements over HTTP.
 pub struct HttpMetricSource {
-    pub(crate) client: Arc<HttpClient>,
+    pub client: Arc<HttpClient>,
     explanations: Explanations,
     answers: FailedAnswers,
     /// The free places for test conversations, by namespace.
@@ -139,7 +138,7 @@ impl HttpMetricSource {
     }
 
     /// The same source, which reaches pods through port forwarding.
-    pub(crate) fn with_forwarder(self, forwarder: Arc<dyn PortForwarder>) -> Self {
+    pub fn with_forwarder(self, forwarder: Arc<dyn PortForwarder>) -> Self {
         Self { forwarder: Some(forwarder), ..self }
     }
 
@@ -151,14 +150,14 @@ impl HttpMetricSource {
         self.ask_session_api(api).await.map_err(|error| NoValue::from(error).into())
     }
 
-    pub(crate) async fn ask_session_api(&self, api: &SessionApi) -> Result<(), SessionApiError> {
+    pub async fn ask_session_api(&self, api: &SessionApi) -> Result<(), SessionApiError> {
         arena_eval::check(&self.client, api).await.map_err(|error| match error {
             SessionApiError::Other(why) => SessionApiError::Other(shorten(&one_line(&api.mask(&why)), MAX_TEXT)),
             denied @ SessionApiError::Denied(_) => denied,
         })
     }
 
-    pub(crate) async fn take(
+    pub async fn take(
         &self,
         request: &MeasurementRequest,
         access: &dyn MeasurementAccess,
@@ -181,11 +180,7 @@ impl HttpMetricSource {
     }
 
     /// Asks the server that a query names.
-    pub(crate) async fn ask(
-        &self,
-        query: &MetricQuery,
-        credentials: Option<&Credentials>,
-    ) -> Result<Observation, NoValue> {
+    pub async fn ask(&self, query: &MetricQuery, credentials: Option<&Credentials>) -> Result<Observation, NoValue> {
         let observed = match query {
             MetricQuery::Prometheus { address, query } => {
                 prometheus::measure(&self.client, address, query, credentials).await.map(Observation::from)
@@ -201,7 +196,7 @@ impl HttpMetricSource {
         clean(observed, |text| mask(credentials, text))
     }
 
-    pub(crate) async fn scores(&self, evaluation: &str, api: &SessionApi) -> Result<Observation, NoValue> {
+    pub async fn scores(&self, evaluation: &str, api: &SessionApi) -> Result<Observation, NoValue> {
         clean(arena_eval::measure(&self.client, evaluation, api, self.explanations).await, |text| api.mask(text))
     }
 }

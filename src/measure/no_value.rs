@@ -7,7 +7,7 @@ use crate::rollout::state::measurement_error::MeasurementError;
 /// A measurement without a value.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{why}")]
-pub(crate) struct NoValue {
+pub struct NoValue {
     /// The reason, for people.
     pub(super) why: String,
     pub(super) error: MeasurementError,

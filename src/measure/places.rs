@@ -7,19 +7,19 @@ use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// The same number of places for each key.
-pub(crate) struct Places {
+pub struct Places {
     of_each: usize,
     /// Only has keys with taken places.
     by_key: Mutex<HashMap<String, Arc<Semaphore>>>,
 }
 
 impl Places {
-    pub(crate) fn new(of_each: usize) -> Self {
+    pub fn new(of_each: usize) -> Self {
         Self { of_each, by_key: Mutex::default() }
     }
 
     /// Waits for a free place.
-    pub(crate) async fn take(&self, key: &str) -> OwnedSemaphorePermit {
+    pub async fn take(&self, key: &str) -> OwnedSemaphorePermit {
         let places = {
             let mut by_key = self.by_key.lock();
             // Each place holds a reference, also while somebody waits for it.

@@ -38,20 +38,20 @@ const BUFFER_BYTES: usize = 64 * 1024;
 
 /// Opens connections to pods.
 #[async_trait]
-pub(crate) trait PortForwarder: Send + Sync {
+pub trait PortForwarder: Send + Sync {
     async fn forward(&self, pod: &ObjectKey, port: u16) -> Result<PodConnection, String>;
 }
 
-pub(crate) struct PodConnection {
-    pub(crate) data: DuplexStream,
+pub struct PodConnection {
+    pub data: DuplexStream,
     /// Completes with the error of the pod's side, or with `None` if the connection to the API
     /// server breaks. Dropping it ends the forwarding.
-    pub(crate) error: BoxFuture<'static, Option<String>>,
+    pub error: BoxFuture<'static, Option<String>>,
 }
 
 /// A port of a pod that Serin may reach through the API server.
 #[derive(Clone)]
-pub(crate) struct ForwardedPort {
+pub struct ForwardedPort {
     forwarder: Arc<dyn PortForwarder>,
     pod: ObjectKey,
     port: u16,
@@ -81,7 +81,7 @@ pub(super) type LastFault = Arc<Mutex<Option<ConnectionFault>>>;
 impl ForwardedPort {
     /// Any port, for a command that has only the permissions of its user. It has no fallback,
     /// because the pod's address can belong to another host in the user's network.
-    pub(crate) fn for_user(forwarder: Arc<dyn PortForwarder>, pod: &Object, port: u16) -> Self {
+    pub fn for_user(forwarder: Arc<dyn PortForwarder>, pod: &Object, port: u16) -> Self {
         let runtime_class = pod.text("/spec/runtimeClassName").map(str::to_owned);
         Self { forwarder, pod: pod.key(), port, runtime_class, fallback: None, is_tested_in_place: false }
     }

@@ -24,7 +24,7 @@ use crate::rollout::input::measurement::{
 use crate::workload::AgentSide;
 
 /// Decides the result of each measurement.
-pub(crate) type MetricScript = Box<dyn FnMut(&MeasurementRequest) -> Result<MeasuredValue, String> + Send>;
+pub type MetricScript = Box<dyn FnMut(&MeasurementRequest) -> Result<MeasuredValue, String> + Send>;
 
 /// The answer of one version to a message.
 pub type AnswerScript = Arc<dyn Fn(AgentSide, &str) -> String + Send + Sync>;
@@ -35,13 +35,13 @@ const NEW_SAMPLES: u32 = 20;
 /// A source whose values come from a script. The samples of a verdict have that value as their
 /// mean.
 pub struct SimulatedMetrics {
-    pub(crate) script: Mutex<MetricScript>,
+    pub script: Mutex<MetricScript>,
     /// If set, this script answers the test conversations, and their cases decide the value.
     answers: Mutex<Option<AnswerScript>>,
     /// Whether an error of the script stands for a server that has no data.
-    pub(crate) lacks_data: AtomicBool,
+    pub lacks_data: AtomicBool,
     /// If set, the result of each test message to stable. An answer cannot express a 4xx status.
-    pub(crate) stable_reply: Mutex<Option<StableReply>>,
+    pub stable_reply: Mutex<Option<StableReply>>,
 }
 
 /// Each byte is a token.
@@ -75,7 +75,7 @@ impl SimulatedMetrics {
     }
 
     /// Replaces the script.
-    pub(crate) fn set_values(&self, script: MetricScript) {
+    pub fn set_script(&self, script: MetricScript) {
         *self.script.lock() = script;
     }
 
@@ -84,7 +84,7 @@ impl SimulatedMetrics {
         *self.answers.lock() = Some(answers);
     }
 
-    pub(crate) async fn take(
+    pub async fn take(
         &self,
         request: &MeasurementRequest,
         access: &dyn MeasurementAccess,
@@ -161,6 +161,6 @@ impl MetricSource for SimulatedMetrics {
 }
 
 /// Simulated pods have no clients.
-pub(crate) fn no_connections() -> MeasuredValue {
+pub fn no_connections() -> MeasuredValue {
     MeasuredValue { value: MetricValue::ZERO, warnings: Vec::new() }
 }

@@ -7,18 +7,18 @@ use super::{MeasurementAccess, Observation};
 use crate::rollout::input::measurement::{MeasuredDetails, MeasuredValue, MeasurementRequest};
 
 /// The value of a measurement or why there is none, and what is behind either.
-pub(crate) type MeasurementAttempt = (Result<MeasuredValue, String>, MeasuredDetails);
+pub type MeasurementAttempt = (Result<MeasuredValue, String>, MeasuredDetails);
 
 /// Takes measurements.
 #[async_trait]
-pub(crate) trait MetricSource: Send + Sync {
+pub trait MetricSource: Send + Sync {
     async fn attempt(&self, request: &MeasurementRequest, access: &dyn MeasurementAccess) -> MeasurementAttempt;
 
     /// The keys with which an OIDC issuer signs its tokens, as a JSON Web Key Set.
     async fn signing_keys(&self, issuer: &str) -> Result<String, String>;
 }
 
-pub(crate) fn into_attempt(observed: Result<Observation, NoValue>) -> MeasurementAttempt {
+pub fn into_attempt(observed: Result<Observation, NoValue>) -> MeasurementAttempt {
     match observed {
         Ok(Observation { measured, details }) => (Ok(measured), details),
         Err(NoValue { why, error, retry_after }) => {

@@ -14,7 +14,7 @@ use crate::api::workload::RolloutMode;
 use crate::git::SecretLocation;
 use crate::ids::{AgentKey, ClusterName, CommitSha, RolloutId};
 
-pub(crate) use sender::HttpSender;
+pub use sender::HttpSender;
 
 /// What has happened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,7 +33,7 @@ pub enum NotificationEvent {
 
 impl NotificationEvent {
     /// All events, by their names in the settings.
-    pub(crate) const NAMES: [(&str, Self); 5] = [
+    pub const NAMES: [(&str, Self); 5] = [
         ("started", Self::Started),
         ("waiting", Self::Waiting),
         ("promoted", Self::Promoted),
@@ -41,40 +41,40 @@ impl NotificationEvent {
         ("stuck", Self::Stuck),
     ];
 
-    pub(crate) fn as_str(self) -> &'static str {
+    pub fn as_str(self) -> &'static str {
         Self::NAMES.iter().find(|(_, event)| *event == self).map_or("", |(name, _)| name)
     }
 
     /// Whether it is delivered at least once.
-    pub(crate) fn is_outcome(self) -> bool {
+    pub fn is_outcome(self) -> bool {
         matches!(self, Self::Promoted | Self::RolledBack)
     }
 }
 
 /// One notification.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Notification {
+pub struct Notification {
     /// The same for each delivery.
-    pub(crate) id: String,
-    pub(crate) event: NotificationEvent,
-    pub(crate) cluster: ClusterName,
-    pub(crate) agent: AgentKey,
-    pub(crate) rollout: Option<RolloutId>,
+    pub id: String,
+    pub event: NotificationEvent,
+    pub cluster: ClusterName,
+    pub agent: AgentKey,
+    pub rollout: Option<RolloutId>,
     /// What the rollout changes, such as `support 1.1.0`.
-    pub(crate) candidate: Option<String>,
+    pub candidate: Option<String>,
     /// The commit that has started the rollout, if it is known.
-    pub(crate) commit: Option<CommitSha>,
+    pub commit: Option<CommitSha>,
     /// Why, or what to do. Can be empty.
-    pub(crate) detail: String,
+    pub detail: String,
     /// What people call the candidate.
-    pub(crate) name: Option<String>,
+    pub name: Option<String>,
     /// For people, in the place of `detail`: the cause of a rejection, and how to overrule it.
-    pub(crate) explanation: Vec<String>,
+    pub explanation: Vec<String>,
     /// The mode in which the version has failed. In place, users still get it.
-    pub(crate) mode: RolloutMode,
+    pub mode: RolloutMode,
     /// The rollout or the agent on the web page.
-    pub(crate) url: Option<String>,
-    pub(crate) at: Timestamp,
+    pub url: Option<String>,
+    pub at: Timestamp,
 }
 
 /// The format that a recipient takes.
@@ -117,11 +117,11 @@ pub struct NotificationFilter {
 }
 
 impl NotificationFilter {
-    pub(crate) fn has_event(&self, event: NotificationEvent) -> bool {
+    pub fn has_event(&self, event: NotificationEvent) -> bool {
         self.events.is_empty() || self.events.contains(&event)
     }
 
-    pub(crate) fn has_agent(&self, agent: &crate::object::Object) -> bool {
+    pub fn has_agent(&self, agent: &crate::object::Object) -> bool {
         (self.namespaces.is_empty() || self.namespaces.iter().any(|namespace| namespace == agent.namespace()))
             && self.labels.iter().all(|(name, value)| agent.label(name) == Some(value))
     }
@@ -131,15 +131,15 @@ impl NotificationFilter {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{why}")]
 pub struct DeliveryError {
-    pub(crate) why: String,
+    pub why: String,
     /// The pause that the recipient asks for.
-    pub(crate) retry_after: Option<Duration>,
+    pub retry_after: Option<Duration>,
     /// Whether the recipient refuses only this notification, so that others may still arrive.
-    pub(crate) is_refusal: bool,
+    pub is_refusal: bool,
 }
 
 /// Delivers notifications to one recipient.
 #[async_trait]
-pub(crate) trait NotificationSender: Send + Sync {
+pub trait NotificationSender: Send + Sync {
     async fn send(&self, notification: &Notification) -> Result<(), DeliveryError>;
 }

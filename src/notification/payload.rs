@@ -13,7 +13,7 @@ const OPEN: &str = "Open in Serin";
 
 impl Notification {
     /// What has happened, in one line.
-    pub(crate) fn headline(&self) -> String {
+    pub fn headline(&self) -> String {
         let candidate = self.name.as_deref().or(self.candidate.as_deref()).unwrap_or("the candidate");
         let what = match self.event {
             NotificationEvent::Started => format!("started the rollout of {candidate}"),
@@ -109,14 +109,13 @@ mod tests {
     }
 
     #[test]
-    fn a_webhook_gets_the_keys_of_each_release() {
+    fn a_webhook_gets_a_cloud_event_with_the_documented_keys() {
         let event = Notification { url: Some("https://serin.example.com".to_owned()), ..notification() }.cloud_event();
-        let releases = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/releases")).unwrap();
-        for offered in releases.filter_map(|release| std::fs::read(release.unwrap().path().join("offered.yaml")).ok()) {
-            let offered: Value = serde_saphyr::from_slice(&offered).unwrap();
-            for key in offered["notificationJson"].as_array().into_iter().flatten() {
-                assert!(event.pointer(key.as_str().unwrap()).is_some(), "{key} is gone: {event:#}");
-            }
+        for key in ["specversion", "id", "source", "type", "subject", "time", "datacontenttype"] {
+            assert!(event.get(key).is_some(), "{key} is gone: {event:#}");
+        }
+        for key in ["cluster", "namespace", "agent", "rollout", "candidate", "commit", "message", "detail", "url"] {
+            assert!(event["data"].get(key).is_some(), "data.{key} is gone: {event:#}");
         }
     }
 

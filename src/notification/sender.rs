@@ -16,11 +16,11 @@ use crate::text::hex;
 
 const TIMEOUT: Duration = Duration::from_secs(15);
 
-pub(crate) struct HttpSender(pub(crate) RecipientSettings);
+pub struct HttpSender(pub RecipientSettings);
 
 impl HttpSender {
     /// The URL of the recipient.
-    pub(crate) fn url(&self) -> Result<Url, String> {
+    pub fn url(&self) -> Result<Url, String> {
         let (text, from) = self.0.url.read()?;
         let url = Url::parse(text.trim()).ok().filter(|url| ["http", "https"].contains(&url.scheme()));
         url.ok_or_else(|| format!("{from} does not have an http or https URL"))

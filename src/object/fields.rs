@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use serde_json::{Map, Value};
 
 /// New values by JSON pointer. Null removes a field.
-pub(crate) type FieldChanges = BTreeMap<String, Value>;
+pub type FieldChanges = BTreeMap<String, Value>;
 
 /// How far [`changes`] looks into lists.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Lists {
+pub enum Lists {
     /// As a strategic merge patch of a custom resource does.
     Whole,
     /// Into the items of lists with the same length.
@@ -17,21 +17,21 @@ pub(crate) enum Lists {
 }
 
 /// A field that differs between two values.
-pub(crate) struct ChangedKey {
-    pub(crate) pointer: String,
+pub struct ChangedKey {
+    pub pointer: String,
     /// `None`: the new value lacks the field.
-    pub(crate) new: Option<Value>,
+    pub new: Option<Value>,
 }
 
 /// The fields in which two values differ. Both are at `pointer`, and have no nulls.
-pub(crate) fn changes(pointer: &str, old: &Value, new: &Value, lists: Lists) -> FieldChanges {
+pub fn changes(pointer: &str, old: &Value, new: &Value, lists: Lists) -> FieldChanges {
     let changed = Compared::Objects(lists).differences(pointer, Some(old), Some(new));
     changed.into_iter().map(|key| (key.pointer, key.new.unwrap_or_default())).collect()
 }
 
 /// The keys in which two YAML documents differ. Unlike [`changes`], it distinguishes null from a
 /// missing key, and lists each key of a removed map.
-pub(crate) fn changed_keys(old: &Value, new: &Value) -> Vec<ChangedKey> {
+pub fn changed_keys(old: &Value, new: &Value) -> Vec<ChangedKey> {
     Compared::Documents.differences("", Some(old), Some(new))
 }
 
@@ -97,17 +97,17 @@ impl Compared {
 }
 
 /// The rest of `pointer` after `parent`. `None`: it is not at or below `parent`.
-pub(crate) fn below<'p>(pointer: &'p str, parent: &str) -> Option<&'p str> {
+pub fn below<'p>(pointer: &'p str, parent: &str) -> Option<&'p str> {
     pointer.strip_prefix(parent).filter(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
 /// Whether a field is one of the `others`, a part of one, or contains one.
-pub(crate) fn overlaps<'a>(field: &str, mut others: impl Iterator<Item = &'a String>) -> bool {
+pub fn overlaps<'a>(field: &str, mut others: impl Iterator<Item = &'a String>) -> bool {
     others.any(|other| below(other, field).is_some() || below(field, other).is_some())
 }
 
 /// The place of a field. Adds it and its parents if they are missing.
-pub(crate) fn slot<'v>(value: &'v mut Value, pointer: &str) -> &'v mut Value {
+pub fn slot<'v>(value: &'v mut Value, pointer: &str) -> &'v mut Value {
     pointer.split('/').skip(1).map(unescape).fold(value, |parent, key| {
         let index = key.parse::<usize>().ok().filter(|index| parent.get(index).is_some());
         if index.is_none() && !parent.is_object() {
@@ -118,7 +118,7 @@ pub(crate) fn slot<'v>(value: &'v mut Value, pointer: &str) -> &'v mut Value {
 }
 
 /// Sets a field, or removes it for null.
-pub(crate) fn put(value: &mut Value, pointer: &str, new: &Value) {
+pub fn put(value: &mut Value, pointer: &str, new: &Value) {
     match pointer.rsplit_once('/').filter(|_| new.is_null()) {
         Some((parent, key)) => {
             value.pointer_mut(parent).and_then(Value::as_object_mut).map(|map| map.remove(&unescape(key)));
@@ -127,7 +127,7 @@ pub(crate) fn put(value: &mut Value, pointer: &str, new: &Value) {
     }
 }
 
-pub(crate) fn pointer_below(parent: &str, key: &str) -> String {
+pub fn pointer_below(parent: &str, key: &str) -> String {
     format!("{parent}/{}", key.replace('~', "~0").replace('/', "~1"))
 }
 
@@ -136,13 +136,13 @@ fn unescape(key: &str) -> String {
 }
 
 /// A pointer as a field for people.
-pub(crate) fn dotted(pointer: &str) -> String {
+pub fn dotted(pointer: &str) -> String {
     pointer.trim_start_matches('/').replace('/', ".").replace("~1", "/")
 }
 
 /// The scalars that differ between two values, by a path such as `env[MODEL].value`. A missing one
 /// is empty, and a list of scalars counts as one.
-pub(crate) fn changed_leaves(old: &Value, new: &Value) -> BTreeMap<String, [String; 2]> {
+pub fn changed_leaves(old: &Value, new: &Value) -> BTreeMap<String, [String; 2]> {
     fn add(path: &str, value: &Value, side: usize, leaves: &mut BTreeMap<String, [String; 2]>) {
         match value {
             Value::Null => {}

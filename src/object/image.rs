@@ -2,20 +2,20 @@
 
 /// The parts of a reference such as `registry:5000/team/bot:1.4@sha256:1f`. A missing one is empty.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct ImageRef<'a> {
+pub struct ImageRef<'a> {
     /// With the registry and the path.
-    pub(crate) repository: &'a str,
+    pub repository: &'a str,
     /// The last component of `repository`.
-    pub(crate) name: &'a str,
-    pub(crate) tag: &'a str,
-    pub(crate) digest: &'a str,
+    pub name: &'a str,
+    pub tag: &'a str,
+    pub digest: &'a str,
     /// The reference from `name` on.
-    pub(crate) short: &'a str,
+    pub short: &'a str,
 }
 
 impl<'a> ImageRef<'a> {
     /// Splits any text. The container runtime decides whether it is valid.
-    pub(crate) fn parse(text: &'a str) -> Self {
+    pub fn parse(text: &'a str) -> Self {
         let (tagged, digest) = text.split_once('@').unwrap_or((text, ""));
         // A colon before the last slash belongs to the port of the registry.
         let start = tagged.rfind('/').map_or(0, |slash| slash + 1);
@@ -24,7 +24,7 @@ impl<'a> ImageRef<'a> {
     }
 
     /// Whether it has neither a digest, nor a tag other than `latest`.
-    pub(crate) fn is_latest(self) -> bool {
+    pub fn is_latest(self) -> bool {
         self.digest.is_empty() && ["", "latest"].contains(&self.tag)
     }
 }

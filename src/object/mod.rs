@@ -3,9 +3,9 @@
 //! An object stays JSON from its manifest to the API server, so fields that Serin does not know are
 //! not lost. The types in [`crate::api`] are only for reading.
 
-pub(crate) mod fields;
+pub mod fields;
 mod image;
-pub(crate) mod quantity;
+pub mod quantity;
 mod selector;
 mod write;
 
@@ -20,8 +20,8 @@ use sha2::{Digest as _, Sha256};
 use crate::ids::{AgentKey, Uid};
 use crate::text::hex;
 
-pub(crate) use image::ImageRef;
-pub(crate) use selector::{LabelOperator, LabelSelector, SelectorRequirement};
+pub use image::ImageRef;
+pub use selector::{LabelOperator, LabelSelector, SelectorRequirement};
 pub use write::{Apply, EventRecord, EventType, Expect, FieldManager, MergePatch, Part, merge_patch_between};
 
 /// Group, version and kind, as in the fields `apiVersion` and `kind`.
@@ -124,7 +124,7 @@ known_kind! {
 }
 
 impl Kind {
-    pub(crate) const fn known(group: &'static str, version: &'static str, kind: &'static str) -> Self {
+    pub const fn known(group: &'static str, version: &'static str, kind: &'static str) -> Self {
         Self { group: Cow::Borrowed(group), version: Cow::Borrowed(version), kind: Cow::Borrowed(kind) }
     }
 
@@ -227,15 +227,15 @@ fn split_pointer(pointer: &str) -> Option<(&str, &str)> {
 
 /// The annotation with the uid of the agent that controls an object, if the object must outlive the
 /// agent. With an owner reference, Kubernetes would delete it.
-pub(crate) const CONTROLLER_ANNOTATION: &str = "serin.dev/controller";
+pub const CONTROLLER_ANNOTATION: &str = "serin.dev/controller";
 
 /// The value at a JSON pointer, unless it is null.
-pub(crate) fn non_null<'a>(value: &'a Value, pointer: &str) -> Option<&'a Value> {
+pub fn non_null<'a>(value: &'a Value, pointer: &str) -> Option<&'a Value> {
     value_at(value, pointer).filter(|value| !value.is_null())
 }
 
 /// The first 16 hex digits of the SHA-256 of a text.
-pub(crate) fn short_hash(text: &[u8]) -> String {
+pub fn short_hash(text: &[u8]) -> String {
     hex(&Sha256::digest(text)[..8])
 }
 
@@ -385,7 +385,7 @@ impl Object {
     }
 
     /// The entry of `status.conditions` with this type.
-    pub(crate) fn condition(&self, kind: &str) -> Option<&Value> {
+    pub fn condition(&self, kind: &str) -> Option<&Value> {
         self.at("/status/conditions")?.as_array()?.iter().find(|condition| condition["type"] == kind)
     }
 
@@ -406,13 +406,13 @@ impl Object {
     }
 
     /// `spec`, or null.
-    pub(crate) fn spec(&self) -> &Value {
+    pub fn spec(&self) -> &Value {
         self.0.get("spec").unwrap_or(&Value::Null)
     }
 
     /// The string at a JSON pointer, or the strings in a list there. A `*` in the pointer stands
     /// for each item or field.
-    pub(crate) fn texts(&self, pointer: &str) -> impl Iterator<Item = &str> + use<'_> {
+    pub fn texts(&self, pointer: &str) -> impl Iterator<Item = &str> + use<'_> {
         let mut parts = pointer.split("/*");
         let mut found = Vec::from_iter(parts.next().and_then(|start| self.at(start)));
         for part in parts {
@@ -485,7 +485,7 @@ impl Object {
 }
 
 /// The items of a list. Any other value has none.
-pub(crate) fn items(list: &Value) -> impl Iterator<Item = &Value> {
+pub fn items(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 

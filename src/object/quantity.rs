@@ -19,7 +19,7 @@ const SUFFIXES: [(&str, f64); 9] = [
 ];
 
 /// Whether the pod `spec` has no larger request or limit than `other`. An unknown unit is larger.
-pub(crate) fn fits_in_place_of(spec: &Value, other: &Value) -> bool {
+pub fn fits_in_place_of(spec: &Value, other: &Value) -> bool {
     let (Some(needed), Some(freed)) = (resources(spec), resources(other)) else { return false };
     needed.iter().all(|(name, amount)| *amount <= freed.get(name).copied().unwrap_or_default())
 }

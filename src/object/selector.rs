@@ -9,24 +9,24 @@ use serde_json::Value;
 /// A label selector. Empty: it selects everything.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
-pub(crate) struct LabelSelector {
-    pub(crate) match_labels: BTreeMap<String, String>,
-    pub(crate) match_expressions: Vec<SelectorRequirement>,
+pub struct LabelSelector {
+    pub match_labels: BTreeMap<String, String>,
+    pub match_expressions: Vec<SelectorRequirement>,
 }
 
 /// An entry of `matchExpressions`.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub(crate) struct SelectorRequirement {
-    pub(crate) key: String,
-    pub(crate) operator: LabelOperator,
+pub struct SelectorRequirement {
+    pub key: String,
+    pub operator: LabelOperator,
     #[serde(default)]
-    pub(crate) values: Vec<String>,
+    pub values: Vec<String>,
 }
 
 /// The operator of a [`SelectorRequirement`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
-pub(crate) enum LabelOperator {
+pub enum LabelOperator {
     In,
     NotIn,
     Exists,
@@ -50,23 +50,23 @@ impl fmt::Display for LabelSelector {
 
 impl LabelSelector {
     /// `None`: the value is missing, or no selector.
-    pub(crate) fn read(selector: &Value) -> Option<Self> {
+    pub fn read(selector: &Value) -> Option<Self> {
         Self::deserialize(selector).ok()
     }
 
     /// Reads `matchLabels`, or the selector of a Service. `None`: it has no label with a value.
-    pub(crate) fn of_labels(labels: &Value) -> Option<Self> {
+    pub fn of_labels(labels: &Value) -> Option<Self> {
         let labels = labels.as_object()?.iter().filter_map(|(name, it)| Some((name.clone(), it.as_str()?.to_owned())));
         Some(Self { match_labels: labels.collect(), ..Self::default() }).filter(|it| !it.match_labels.is_empty())
     }
 
     /// Whether it selects the pods of a pod template.
-    pub(crate) fn selects_pods_of(&self, template: &Value) -> bool {
+    pub fn selects_pods_of(&self, template: &Value) -> bool {
         self.matches(|key| Some(template["metadata"]["labels"][key].as_str().map(str::to_owned))) == Some(true)
     }
 
     /// Whether labels match. `label` returns `None` if it does not know whether there is one.
-    pub(crate) fn matches(&self, label: impl Fn(&str) -> Option<Option<String>>) -> Option<bool> {
+    pub fn matches(&self, label: impl Fn(&str) -> Option<Option<String>>) -> Option<bool> {
         let of_labels = self.match_labels.iter().map(|(key, value)| Some(label(key)?.as_deref() == Some(value)));
         let of_expressions = self.match_expressions.iter().map(|requirement| {
             let SelectorRequirement { key, operator, values } = requirement;

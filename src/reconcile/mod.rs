@@ -25,21 +25,21 @@
 //! [`simulation`](crate::simulation) in a simulated one. It can be dropped between any two passes:
 //! the next one finds everything in git and in the cluster again.
 
-pub(crate) mod agent;
+pub mod agent;
 pub mod daemon;
 mod decisions;
 mod failures;
 mod fetch;
-pub(crate) mod follow;
+pub mod follow;
 pub mod leader;
-pub(crate) mod memory;
+pub mod memory;
 mod news;
 pub mod queue;
 mod requests;
-pub(crate) mod sources;
-pub(crate) mod status;
-pub(crate) mod sync;
-pub(crate) mod telling;
+pub mod sources;
+pub mod status;
+pub mod sync;
+pub mod telling;
 #[cfg(test)]
 mod tests;
 
@@ -75,8 +75,6 @@ use crate::rollout::input::freeze::Freeze;
 use crate::telemetry::{Metrics, event};
 use crate::workload::WorkloadSettings;
 
-pub(crate) use crate::released::controller::ReleasedSources;
-pub use crate::released::source;
 pub use daemon::serve;
 
 /// A unit of work. A task never runs twice at the same time.
@@ -129,7 +127,7 @@ impl Task {
     }
 
     /// What Serin cannot do while the task fails with this error.
-    pub(crate) fn failure(&self, error: &PassError) -> &'static str {
+    pub fn failure(&self, error: &PassError) -> &'static str {
         match self {
             Self::Fetch(_) if matches!(error, PassError::Repository(RepositoryError::Unsigned { .. })) => {
                 "the last commit is not applied"
@@ -251,20 +249,19 @@ pub struct Controller {
     metric_source: Arc<dyn MetricSource>,
 
     // Each of these fields has its own locks, and holds a lock for one call at most.
-    pub(crate) sources: Sources,
-    pub(crate) agents: AgentMemory,
+    pub sources: Sources,
+    pub agents: AgentMemory,
     reference_index: ReferenceIndex,
     copies: CopyUsers,
     status: StatusMemory,
     failures: Failures,
-    pub(crate) telling: Telling,
-    pub(crate) released: ReleasedSources,
+    pub telling: Telling,
 }
 
 impl Controller {
     /// A controller for a cluster and some sources. If two sources contain the same new object, it
     /// belongs to the first one.
-    pub(crate) fn with_sources(
+    pub fn new(
         options: ControllerOptions,
         cluster: Arc<dyn Cluster>,
         metric_source: Arc<dyn MetricSource>,
@@ -281,7 +278,6 @@ impl Controller {
             sources: Sources::new(sources),
             failures: Failures::default(),
             telling: Telling::default(),
-            released: ReleasedSources::default(),
             options,
             cluster: GuardedCluster::new(cluster),
             clock,
@@ -292,7 +288,7 @@ impl Controller {
 
     /// Runs one pass, which can be interrupted at any point. For measurements, the caller has to
     /// call [`Self::start_due_measurements`] at the time of the [`Self::next_measurement`].
-    pub(crate) async fn run_and_plan(&self, leading: &Leading, task: &Task) -> Result<NextTasks, PassError> {
+    pub async fn run(&self, leading: &Leading, task: &Task) -> Result<NextTasks, PassError> {
         let source = task.source().and_then(|name| self.sources.get(name));
         let began = self.status.applied.begin();
         let shown = self.failures.begin(task, self.clock.now());
@@ -406,12 +402,12 @@ impl Controller {
     }
 
     /// When the first of the measurements that passes have planned is due.
-    pub(crate) fn next_measurement(&self) -> Option<Timestamp> {
+    pub fn next_measurement(&self) -> Option<Timestamp> {
         self.agents.upcoming.next_due()
     }
 
     /// Starts the planned measurements that are due.
-    pub(crate) fn start_due_measurements(&self) {
+    pub fn start_due_measurements(&self) {
         while let Some((agent, requests)) = self.agents.upcoming.take_due(&*self.clock) {
             self.agents.measurements.request(&agent, requests);
         }
@@ -458,10 +454,7 @@ async fn get_if_served(cluster: &dyn ClusterReader, key: &ObjectKey) -> Result<O
 }
 
 /// Reads the objects with these keys, and skips the missing ones.
-pub(crate) async fn all_of(
-    cluster: &dyn ClusterReader,
-    keys: &BTreeSet<ObjectKey>,
-) -> Result<Vec<Arc<Object>>, ClusterError> {
+pub async fn all_of(cluster: &dyn ClusterReader, keys: &BTreeSet<ObjectKey>) -> Result<Vec<Arc<Object>>, ClusterError> {
     let mut found = Vec::new();
     for key in keys {
         found.extend(get_if_served(cluster, key).await?);

@@ -22,7 +22,7 @@ static PROGRAM: Mutex<()> = Mutex::new(());
 
 /// The builds of a source.
 #[derive(Default)]
-pub(crate) struct Builder(Mutex<KeptBuilds>);
+pub struct Builder(Mutex<KeptBuilds>);
 
 #[derive(Default)]
 struct KeptBuilds {
@@ -76,7 +76,7 @@ impl Builder {
 
     /// How many builds are kept.
     #[cfg(test)]
-    pub(crate) fn kept(&self) -> usize {
+    pub fn kept(&self) -> usize {
         self.0.lock().builds.len()
     }
 
@@ -136,7 +136,7 @@ fn id_of(text: &[u8]) -> BlobId {
 /// Runs `work`, which starts the program. The daemon runs it on a blocking thread, and goes on
 /// meanwhile. Other callers run it directly, because a command has nothing else to do, and in a
 /// simulation nothing may wait.
-pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     match Handle::try_current() {
         Ok(runtime) if runtime.runtime_flavor() == RuntimeFlavor::MultiThread => {
             match runtime.spawn_blocking(work).await.map_err(tokio::task::JoinError::try_into_panic) {

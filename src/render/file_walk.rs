@@ -19,13 +19,13 @@ const MAX_BUILT_CHANGES: usize = 100;
 const RECENT_CHANGES: usize = 20;
 
 /// A position in the history of a file. A caller can move it, for example to follow a rename.
-pub(crate) struct FileWalk<'a> {
+pub struct FileWalk<'a> {
     tree: &'a ManifestTree,
-    pub(crate) file: TreePath,
+    pub file: TreePath,
     /// The next version is the one in this commit. `None`: the walk has ended.
-    pub(crate) from: Option<CommitSha>,
+    pub from: Option<CommitSha>,
     /// The walk ends at this commit.
-    pub(crate) since: Option<&'a CommitSha>,
+    pub since: Option<&'a CommitSha>,
     changes: usize,
     limit: usize,
     may_fetch: bool,
@@ -33,39 +33,39 @@ pub(crate) struct FileWalk<'a> {
 
 impl<'a> FileWalk<'a> {
     /// Walks the commits that the repository has locally.
-    pub(crate) fn new(tree: &'a ManifestTree, file: &TreePath, tip: &CommitSha) -> Self {
+    pub fn new(tree: &'a ManifestTree, file: &TreePath, tip: &CommitSha) -> Self {
         let limit = if tree.is_built() { MAX_BUILT_CHANGES } else { MAX_CHANGES };
         Self { tree, file: file.clone(), from: Some(tip.clone()), since: None, changes: 0, limit, may_fetch: false }
     }
 
     /// Fetches the history if the walk reaches the end of a shallow mirror.
-    pub(crate) fn deepening(self) -> Self {
+    pub fn deepening(self) -> Self {
         Self { may_fetch: true, ..self }
     }
 
-    pub(crate) fn recent(self) -> Self {
+    pub fn recent(self) -> Self {
         Self { limit: RECENT_CHANGES, ..self }
     }
 
-    pub(crate) fn since(self, since: &'a CommitSha) -> Self {
+    pub fn since(self, since: &'a CommitSha) -> Self {
         Self { since: Some(since), limit: MAX_CHANGES, ..self }
     }
 
     /// Why the walk has ended before the history did.
-    pub(crate) fn gap(&self) -> Option<String> {
+    pub fn gap(&self) -> Option<String> {
         (self.changes > self.limit).then(|| format!("{} has changed more than {} times since", self.file, self.limit))
     }
 
     /// The next version. `None`: the file is missing or too large. Unlike [`Self::step`], this does
     /// not search for its commit, which can be a thousand commits away.
-    pub(crate) async fn peek(&self) -> Result<Option<Arc<[u8]>>, RepositoryError> {
+    pub async fn peek(&self) -> Result<Option<Arc<[u8]>>, RepositoryError> {
         let Some(from) = &self.from else { return Ok(None) };
         let Some(blob) = self.tree.blob_at(from, &self.file).await? else { return Ok(None) };
         self.tree.read_file(&blob).await
     }
 
     /// Moves past the next version, and returns the commit that has written or deleted it.
-    pub(crate) async fn step(&mut self) -> Result<Option<LastChange>, RepositoryError> {
+    pub async fn step(&mut self) -> Result<Option<LastChange>, RepositoryError> {
         let Some(from) = self.from.take() else { return Ok(None) };
         if self.is_past_end(&from).await? {
             return Ok(None);
@@ -86,11 +86,11 @@ impl<'a> FileWalk<'a> {
     }
 
     /// Continues at an earlier commit. The last step does not count against the limit.
-    pub(crate) fn skip_to(&mut self, commit: CommitSha) {
+    pub fn skip_to(&mut self, commit: CommitSha) {
         (self.from, self.changes) = (Some(commit), self.changes.saturating_sub(1));
     }
 
-    pub(crate) async fn is_past_end(&self, commit: &CommitSha) -> Result<bool, RepositoryError> {
+    pub async fn is_past_end(&self, commit: &CommitSha) -> Result<bool, RepositoryError> {
         let Some(since) = self.since else { return Ok(false) };
         self.tree.repository.contains(since, commit).await
     }
@@ -105,7 +105,7 @@ impl<'a> FileWalk<'a> {
 
 impl ManifestTree {
     /// The last manifest up to the commit `tip` that had this content.
-    pub(crate) async fn find_content(
+    pub async fn find_content(
         &self,
         tip: &CommitSha,
         item: &ContentItem,

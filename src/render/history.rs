@@ -22,7 +22,7 @@ const MAX_BUILDS: usize = 20;
 const MAX_KNOWN: usize = 2000;
 
 /// The builds of a directory in the commits of a repository.
-pub(crate) struct BuiltCommits {
+pub struct BuiltCommits {
     repository: Arc<dyn Repository>,
     root: TreePath,
     rules: Rules,
@@ -31,7 +31,7 @@ pub(crate) struct BuiltCommits {
 }
 
 /// A build, and the commit since which it has had its inputs.
-pub(crate) struct BuiltVersion {
+pub struct BuiltVersion {
     pub(super) build: Arc<Build>,
     pub(super) change: LastChange,
 }
@@ -46,7 +46,7 @@ struct Search<'a> {
 
 impl BuiltCommits {
     /// `None`: the files of the source are its manifests.
-    pub(crate) fn of(repository: &Arc<dyn Repository>, root: &TreePath, rules: &Rules) -> Option<Self> {
+    pub fn of(repository: &Arc<dyn Repository>, root: &TreePath, rules: &Rules) -> Option<Self> {
         rules.build.is_some().then(|| Self {
             repository: Arc::clone(repository),
             root: root.clone(),
@@ -57,7 +57,7 @@ impl BuiltCommits {
     }
 
     /// The build of a commit, for edits.
-    pub(crate) async fn overlay(&self, commit: &CommitSha) -> Result<Overlay, RepositoryError> {
+    pub async fn overlay(&self, commit: &CommitSha) -> Result<Overlay, RepositoryError> {
         Ok(Overlay { build: self.at(commit).await?, builder: self.builder() })
     }
 
@@ -67,12 +67,12 @@ impl BuiltCommits {
 
     /// Takes over the builds of another source. Does not take its map of commits, where a commit
     /// may stand for another working tree.
-    pub(crate) fn reuse(&self, others: &Self) {
+    pub fn reuse(&self, others: &Self) {
         *self.builder.lock() = others.builder();
     }
 
     /// The build of a commit, which may have failed.
-    pub(crate) async fn at(&self, commit: &CommitSha) -> Result<Arc<Build>, RepositoryError> {
+    pub async fn at(&self, commit: &CommitSha) -> Result<Arc<Build>, RepositoryError> {
         if let Some(known) = self.known.lock().get(commit).and_then(Weak::upgrade) {
             return Ok(known);
         }
@@ -88,17 +88,17 @@ impl BuiltCommits {
     }
 
     /// The error for a program that cannot run.
-    pub(crate) fn error(&self, why: String) -> RepositoryError {
+    pub fn error(&self, why: String) -> RepositoryError {
         RepositoryError::Build { address: self.repository.address(), why }
     }
 
     /// The contents of a built file.
-    pub(crate) fn read(&self, id: &BlobId) -> Result<Arc<[u8]>, RepositoryError> {
+    pub fn read(&self, id: &BlobId) -> Result<Arc<[u8]>, RepositoryError> {
         self.builder().text(id).ok_or_else(|| self.error("an earlier build is no longer known".to_owned()))
     }
 
     /// A built file of a commit. `None`: there is none.
-    pub(crate) async fn file_at(&self, commit: &CommitSha, path: &TreePath) -> Result<Option<BlobId>, RepositoryError> {
+    pub async fn file_at(&self, commit: &CommitSha, path: &TreePath) -> Result<Option<BlobId>, RepositoryError> {
         match self.at(commit).await {
             Ok(build) => Ok(build.files.get(path).map(|file| file.id.clone())),
             // The commit does not have the directory yet.
@@ -108,7 +108,7 @@ impl BuiltCommits {
     }
 
     /// As [`Repository::last_change_since`], for a built file.
-    pub(crate) async fn last_change(
+    pub async fn last_change(
         &self,
         commit: &CommitSha,
         path: &TreePath,
@@ -125,11 +125,7 @@ impl BuiltCommits {
     }
 
     /// The versions of a built file, newest first, as far as the limits allow.
-    pub(crate) async fn versions(
-        &self,
-        commit: &CommitSha,
-        path: &TreePath,
-    ) -> Result<Vec<FileVersion>, RepositoryError> {
+    pub async fn versions(&self, commit: &CommitSha, path: &TreePath) -> Result<Vec<FileVersion>, RepositoryError> {
         let (mut search, mut versions) = (self.search_all(commit).await?, Vec::<FileVersion>::new());
         while let Some(BuiltVersion { build, change }) = self.next(&mut search).await? {
             match (build.files.get(path), versions.last_mut()) {

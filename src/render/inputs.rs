@@ -157,7 +157,7 @@ pub(super) fn relative<'f>(file: &'f TreePath, directory: &TreePath) -> Option<&
 }
 
 /// Where a relative path leads from `directory`. `None`: out of the repository.
-pub(crate) fn resolve(directory: &TreePath, path: &str) -> Option<TreePath> {
+pub fn resolve(directory: &TreePath, path: &str) -> Option<TreePath> {
     let mut parts = Vec::new();
     for part in directory.as_str().split('/').chain(path.split('/')) {
         match part {

@@ -27,22 +27,22 @@ pub(super) struct BuiltFile {
 
 /// What a chart has besides the objects that Serin applies.
 #[derive(Debug, Default)]
-pub(crate) struct BuildRemarks {
-    pub(crate) skipped: SkippedObjects,
+pub struct BuildRemarks {
+    pub skipped: SkippedObjects,
     /// How the values violate a schema that is not enforced, or why they are not validated.
-    pub(crate) schema: Option<String>,
+    pub schema: Option<String>,
 }
 
 /// What a program makes of some inputs.
 #[derive(Debug)]
-pub(crate) struct Build {
+pub struct Build {
     /// Equal ids mean equal inputs.
-    pub(crate) id: BlobId,
+    pub id: BlobId,
     pub(super) inputs: BuildInputs,
     /// Empty after a failure.
     pub(super) files: OrdMap<TreePath, BuiltFile>,
-    pub(crate) failure: Option<Diagnostic>,
-    pub(crate) remarks: BuildRemarks,
+    pub failure: Option<Diagnostic>,
+    pub remarks: BuildRemarks,
     origins: OnceLock<Origins>,
     hiding_patches: OnceLock<Vec<HidingPatch>>,
     /// The build without the `hiding_patches`.
@@ -62,39 +62,39 @@ impl Build {
     }
 
     /// The built files, as those of `commit`.
-    pub(crate) fn snapshot(&self, commit: &CommitSha) -> Snapshot {
+    pub fn snapshot(&self, commit: &CommitSha) -> Snapshot {
         let files = self.files.iter().map(|(path, file)| (path.clone(), file.id.clone())).collect();
         Snapshot { commit: commit.clone(), files, skipped: BTreeMap::new() }
     }
 
     /// The contents of a built file.
-    pub(crate) fn text(&self, path: &TreePath) -> Option<&Arc<[u8]>> {
+    pub fn text(&self, path: &TreePath) -> Option<&Arc<[u8]>> {
         self.files.get(path).map(|file| &file.text)
     }
 
     /// All built files.
-    pub(crate) fn texts(&self) -> impl Iterator<Item = (&TreePath, &Arc<[u8]>)> {
+    pub fn texts(&self) -> impl Iterator<Item = (&TreePath, &Arc<[u8]>)> {
         self.files.iter().map(|(path, file)| (path, &file.text))
     }
 
     /// The files in git that it was made from.
-    pub(crate) fn inputs(&self) -> &OrdMap<TreePath, Arc<[u8]>> {
+    pub fn inputs(&self) -> &OrdMap<TreePath, Arc<[u8]>> {
         &self.inputs.files
     }
 
     /// The kustomization of the source, or its `Chart.yaml`.
-    pub(crate) fn entry_file(&self) -> TreePath {
+    pub fn entry_file(&self) -> TreePath {
         self.inputs.entry_file()
     }
 
     /// The built file of an object, which may be in the default namespace without naming it.
-    pub(crate) fn file_of(&self, key: &ObjectKey) -> Option<&TreePath> {
+    pub fn file_of(&self, key: &ObjectKey) -> Option<&TreePath> {
         let keys = [key.clone(), ObjectKey { namespace: String::new(), ..key.clone() }];
         keys.iter().find_map(|key| Some(self.files.get_key_value(&path_of(&self.inputs.root, key))?.0))
     }
 
     /// The name of the Helm release, if a chart renders this object.
-    pub(crate) fn release_of(&self, key: &ObjectKey) -> Option<String> {
+    pub fn release_of(&self, key: &ObjectKey) -> Option<String> {
         self.file_of(key).and(self.inputs.chart.as_ref()).map(|chart| chart.release_name(&self.inputs))
     }
 
@@ -124,6 +124,6 @@ pub(super) fn objects(path: &TreePath, text: &[u8]) -> Vec<Object> {
 }
 
 /// The documents of a file. Empty if it has an error.
-pub(crate) fn values(path: &TreePath, text: &[u8]) -> Vec<Value> {
+pub fn values(path: &TreePath, text: &[u8]) -> Vec<Value> {
     read_documents(path, text).unwrap_or_default().into_iter().map(|document| document.into_value()).collect()
 }

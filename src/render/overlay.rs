@@ -14,7 +14,7 @@ use crate::text::some_of;
 
 /// Why an edit was not written.
 #[derive(Debug)]
-pub(crate) enum WriteFailure {
+pub enum WriteFailure {
     /// A person has to change the overlay.
     Blocked(Blocked),
     /// The program cannot run now.
@@ -38,18 +38,18 @@ impl std::fmt::Display for WriteFailure {
 
 /// A build that can be edited. Its methods block, and each returns the overlay after the edit.
 #[derive(Clone)]
-pub(crate) struct Overlay {
-    pub(crate) build: Arc<Build>,
-    pub(crate) builder: Arc<Builder>,
+pub struct Overlay {
+    pub build: Arc<Build>,
+    pub builder: Arc<Builder>,
 }
 
 impl Overlay {
     /// Whether Helm renders it.
-    pub(crate) fn is_chart(&self) -> bool {
+    pub fn is_chart(&self) -> bool {
         self.build.inputs.chart.is_some()
     }
 
-    pub(crate) fn restore_target(&self) -> RestoreTarget {
+    pub fn restore_target(&self) -> RestoreTarget {
         if self.is_chart() { RestoreTarget::Manifests } else { RestoreTarget::Kustomization }
     }
 
@@ -70,7 +70,7 @@ impl Overlay {
 
     /// Tries an edit as the end of a rollout would make it. `agent` is the manifest in `path`, with
     /// the settings of its source.
-    pub(crate) fn check_writable(&self, path: &TreePath, agent: &Object) -> Result<(), WriteFailure> {
+    pub fn check_writable(&self, path: &TreePath, agent: &Object) -> Result<(), WriteFailure> {
         match &self.build.inputs.chart {
             Some(chart) if chart.is_plain(path) || agent.at("/spec/rollout/candidate").is_none() => Ok(()),
             Some(_) => Err(self.cannot_edit_rendered(agent)),
@@ -79,18 +79,18 @@ impl Overlay {
     }
 
     /// The files in git that differ from those of an `earlier` overlay.
-    pub(crate) fn edits_since(&self, earlier: &Self) -> BTreeMap<TreePath, Vec<u8>> {
+    pub fn edits_since(&self, earlier: &Self) -> BTreeMap<TreePath, Vec<u8>> {
         let changed = self.build.inputs().iter().filter(|(path, text)| earlier.build.inputs().get(*path) != Some(text));
         changed.map(|(path, text)| (path.clone(), text.to_vec())).collect()
     }
 
     /// The files in git that only the `earlier` overlay has.
-    pub(crate) fn deleted_since<'o>(&self, earlier: &'o Self) -> impl Iterator<Item = &'o TreePath> {
+    pub fn deleted_since<'o>(&self, earlier: &'o Self) -> impl Iterator<Item = &'o TreePath> {
         earlier.build.inputs().keys().filter(|path| !self.build.inputs().contains_key(*path))
     }
 
     /// What happens to the objects of an `earlier` overlay besides the `edited` ones: "restores A".
-    pub(crate) fn also_changed(&self, earlier: &Self, edited: &BTreeMap<TreePath, Vec<u8>>) -> Option<String> {
+    pub fn also_changed(&self, earlier: &Self, edited: &BTreeMap<TreePath, Vec<u8>>) -> Option<String> {
         let mut by_verb = BTreeMap::<_, Vec<_>>::new();
         for (path, text) in earlier.build.texts().filter(|(path, _)| !edited.contains_key(*path)) {
             let verb = match self.build.text(path) {

@@ -14,36 +14,36 @@ const READ_ENDINGS: &[&str] =
     &[MANIFEST_EXTENSIONS[0], MANIFEST_EXTENSIONS[1], MANIFEST_EXTENSIONS[2], IgnoreFiles::NAME];
 
 /// Its methods are those of a [`Repository`].
-pub(crate) struct ManifestTree {
-    pub(crate) repository: Arc<dyn Repository>,
+pub struct ManifestTree {
+    pub repository: Arc<dyn Repository>,
     root: TreePath,
-    pub(crate) rules: Rules,
+    pub rules: Rules,
     pub(super) built: Option<BuiltCommits>,
 }
 
 impl ManifestTree {
-    pub(crate) fn new(repository: Arc<dyn Repository>, root: &TreePath, rules: &Rules) -> Self {
+    pub fn new(repository: Arc<dyn Repository>, root: &TreePath, rules: &Rules) -> Self {
         let built = BuiltCommits::of(&repository, root, rules);
         Self { repository, root: root.clone(), built, rules: rules.clone() }
     }
 
-    pub(crate) fn is_built(&self) -> bool {
+    pub fn is_built(&self) -> bool {
         self.built.is_some()
     }
 
     /// Takes over the builds of another source.
-    pub(crate) fn reuse(&self, other: &Self) {
+    pub fn reuse(&self, other: &Self) {
         self.built.iter().zip(&other.built).for_each(|(own, other)| own.reuse(other));
     }
 
     /// `None`: the source is not built.
-    pub(crate) async fn overlay(&self, commit: &CommitSha) -> Result<Option<Overlay>, RepositoryError> {
+    pub async fn overlay(&self, commit: &CommitSha) -> Result<Option<Overlay>, RepositoryError> {
         let Some(built) = &self.built else { return Ok(None) };
         built.overlay(commit).await.map(Some)
     }
 
     /// All files that can have manifests.
-    pub(crate) async fn snapshot(&self, commit: &CommitSha) -> Result<Snapshot, RepositoryError> {
+    pub async fn snapshot(&self, commit: &CommitSha) -> Result<Snapshot, RepositoryError> {
         match &self.built {
             Some(built) => Ok(built.at(commit).await?.snapshot(commit)),
             None => self.repository.snapshot_of(commit, &self.root, MANIFEST_EXTENSIONS).await,
@@ -51,7 +51,7 @@ impl ManifestTree {
     }
 
     /// The files that are loaded: not those that a `.serinignore` names.
-    pub(crate) async fn list(&self, commit: &CommitSha) -> Result<Snapshot, RepositoryError> {
+    pub async fn list(&self, commit: &CommitSha) -> Result<Snapshot, RepositoryError> {
         if self.built.is_some() {
             return self.snapshot(commit).await;
         }
@@ -59,24 +59,24 @@ impl ManifestTree {
             .await
     }
 
-    pub(crate) async fn read(&self, blobs: &[BlobId], limit: u64) -> Result<Vec<Option<Arc<[u8]>>>, RepositoryError> {
+    pub async fn read(&self, blobs: &[BlobId], limit: u64) -> Result<Vec<Option<Arc<[u8]>>>, RepositoryError> {
         let Some(built) = &self.built else { return self.repository.read(blobs, limit).await };
         blobs.iter().map(|blob| Ok(Some(built.read(blob)?).filter(|text| text.len() as u64 <= limit))).collect()
     }
 
     /// `None` if the file is larger than a manifest may be.
-    pub(crate) async fn read_file(&self, blob: &BlobId) -> Result<Option<Arc<[u8]>>, RepositoryError> {
+    pub async fn read_file(&self, blob: &BlobId) -> Result<Option<Arc<[u8]>>, RepositoryError> {
         Ok(self.read(from_ref(blob), self.rules.max_file_bytes as u64).await?.pop().flatten())
     }
 
-    pub(crate) async fn blob_at(&self, commit: &CommitSha, path: &TreePath) -> Result<Option<BlobId>, RepositoryError> {
+    pub async fn blob_at(&self, commit: &CommitSha, path: &TreePath) -> Result<Option<BlobId>, RepositoryError> {
         match &self.built {
             Some(built) => built.file_at(commit, path).await,
             None => self.repository.blob_at(commit, path).await,
         }
     }
 
-    pub(crate) async fn earlier_versions(
+    pub async fn earlier_versions(
         &self,
         commit: &CommitSha,
         paths: &[TreePath],
@@ -90,7 +90,7 @@ impl ManifestTree {
     }
 
     /// With `since`, as [`Repository::last_change_since`].
-    pub(crate) async fn last_change(
+    pub async fn last_change(
         &self,
         commit: &CommitSha,
         path: &TreePath,

@@ -12,12 +12,12 @@ use crate::git::RepositoryError;
 use crate::ids::{CommitSha, TreePath};
 
 /// New contents for built files of `overlay`, which builds on `commit`.
-pub(crate) struct BuiltEdit<'a> {
-    pub(crate) overlay: &'a Overlay,
-    pub(crate) commit: &'a CommitSha,
-    pub(crate) files: &'a BTreeMap<TreePath, Vec<u8>>,
+pub struct BuiltEdit<'a> {
+    pub overlay: &'a Overlay,
+    pub commit: &'a CommitSha,
+    pub files: &'a BTreeMap<TreePath, Vec<u8>>,
     /// A revert may return these other agents to their stable versions. It changes no further one.
-    pub(crate) stable: &'a StableVersions,
+    pub stable: &'a StableVersions,
 }
 
 type WriteResult = Result<Result<Overlay, WriteFailure>, RepositoryError>;
@@ -25,7 +25,7 @@ type WriteResult = Result<Result<Overlay, WriteFailure>, RepositoryError>;
 impl ManifestTree {
     /// A chart can only be reverted. An overlay can also be patched, which is the second choice if
     /// the source has `revertPaths`.
-    pub(crate) async fn write(&self, edit: &BuiltEdit<'_>) -> WriteResult {
+    pub async fn write(&self, edit: &BuiltEdit<'_>) -> WriteResult {
         let (overlay, mut files) = (edit.overlay.clone(), edit.files.clone());
         if let Some(chart) = &edit.overlay.build.inputs.chart {
             let mut inputs = overlay.build.inputs.clone();

@@ -4,7 +4,7 @@ use crate::ids::CommitSha;
 use crate::report::status::AgentStatus;
 
 /// Empty in other setups, where the command shows its own edit.
-pub(crate) fn abort_notes(status: &AgentStatus, describe: impl Fn(&CommitSha) -> String) -> Vec<String> {
+pub fn abort_notes(status: &AgentStatus, describe: impl Fn(&CommitSha) -> String) -> Vec<String> {
     let Some(record) = status.state.as_ref().and_then(|state| state.followed.as_ref()) else { return Vec::new() };
     if record.is_reverted() {
         return Vec::new();

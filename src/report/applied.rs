@@ -16,83 +16,83 @@ use crate::rollout::state::delivery::ToolProblem;
 /// The record of a source: `_sources/<name>.yaml` on the status branch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct SourceRecord {
-    pub(crate) version: FormatVersion,
+pub struct SourceRecord {
+    pub version: FormatVersion,
     /// The config branch. `None`: the source follows a tag or a commit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) branch: Option<BranchName>,
+    pub branch: Option<BranchName>,
     /// The directory with the manifests.
-    pub(crate) path: TreePath,
+    pub path: TreePath,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) build: Option<BuildTool>,
+    pub build: Option<BuildTool>,
     /// Set with `build: helm`, instead of `build`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) helm: Option<ChartSettings>,
-    pub(crate) default_namespace: String,
+    pub helm: Option<ChartSettings>,
+    pub default_namespace: String,
     /// The setting `onEdit`, unless it has its default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) on_edit: Option<String>,
+    pub on_edit: Option<String>,
     /// The setting `preset`, unless it has its default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) preset: Option<String>,
+    pub preset: Option<String>,
     /// The next settings are lists with commas, unless they have their defaults.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) kinds: Option<String>,
+    pub kinds: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) service_accounts: Option<String>,
+    pub service_accounts: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) skip: Option<String>,
+    pub skip: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) revert_paths: Option<String>,
+    pub revert_paths: Option<String>,
     /// The kind of its git host, for the commands.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) host: Option<String>,
+    pub host: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) commit_prefix: Option<String>,
+    pub commit_prefix: Option<String>,
     /// The last commit that Serin has applied, and whose effect all statuses show.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) commit: Option<CommitSha>,
+    pub commit: Option<CommitSha>,
     /// The objects of that commit that are invalid or refused.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) not_applied: Vec<RefusedObject>,
+    pub not_applied: Vec<RefusedObject>,
     /// Why objects that it lacks are not deleted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) not_deleted: Option<String>,
+    pub not_deleted: Option<String>,
     /// A later commit of which nothing is applied.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) refused: Option<RefusedCommit>,
+    pub refused: Option<RefusedCommit>,
     /// The followed agents whose tools sync the branch by themselves, as `NAMESPACE/NAME`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) tools: BTreeMap<String, SyncRecord>,
+    pub tools: BTreeMap<String, SyncRecord>,
 }
 
 /// Up to which commit the tool of a followed agent has synced the branch.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub(crate) struct SyncRecord {
+pub struct SyncRecord {
     /// The Application, Kustomization or HelmRelease.
-    pub(crate) tool: String,
+    pub tool: String,
     /// The last commit that it has deployed, and whose effect the agent's status shows.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) commit: Option<CommitSha>,
+    pub commit: Option<CommitSha>,
     /// The digest of the release at that commit.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) release: Option<String>,
+    pub release: Option<String>,
     /// Whether it is suspended, or has ignored the branch for so long that no wait should go on.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) is_idle: bool,
+    pub is_idle: bool,
     /// Why it has not deployed a later commit.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) problem: Option<ToolProblem>,
+    pub problem: Option<ToolProblem>,
 }
 
 impl SourceRecord {
     /// The key in the ConfigMap of the sources. It has their records by name, without a commit.
-    pub(crate) const KEY: &str = "settings.json";
+    pub const KEY: &str = "settings.json";
 
     /// The rules with which a reader loads the manifests of the source, over those of `base`. A
     /// value that only a later release knows counts as the default.
-    pub(crate) fn rules(&self, base: Rules) -> Rules {
+    pub fn rules(&self, base: Rules) -> Rules {
         Rules {
             build: self.helm.clone().map(Recipe::Helm).or(self.build.map(Recipe::from)),
             default_namespace: self.default_namespace.clone(),
@@ -111,7 +111,7 @@ impl SourceRecord {
     }
 
     /// What is wrong with the source, apart from the manifests of agents.
-    pub(crate) fn warnings(&self, name: &SourceName) -> Vec<String> {
+    pub fn warnings(&self, name: &SourceName) -> Vec<String> {
         let refused =
             self.refused.iter().map(|it| format!("commit {} is not applied: {}", it.commit.short(), it.message));
         let others = self.not_applied.iter().filter(|it| !it.object.starts_with(&*Kind::AGENT_RUNTIME.kind));
@@ -127,16 +127,16 @@ impl SourceRecord {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct RefusedObject {
+pub struct RefusedObject {
     /// Its kind, namespace and name.
-    pub(crate) object: String,
+    pub object: String,
     /// Why it was refused. Only the first objects of a record have a message, to limit its size.
     #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub(crate) message: String,
+    pub message: String,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct RefusedCommit {
-    pub(crate) commit: CommitSha,
-    pub(crate) message: String,
+pub struct RefusedCommit {
+    pub commit: CommitSha,
+    pub message: String,
 }

@@ -46,7 +46,7 @@ impl ClusterRecord {
     }
 
     /// Whether Serin has run in the cluster during the last days.
-    pub(crate) fn is_active(&self, now: Timestamp) -> bool {
+    pub fn is_active(&self, now: Timestamp) -> bool {
         self.active_on.saturating_add(MAX_SILENT_DAYS.days()) >= day(now)
     }
 }

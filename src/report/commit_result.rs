@@ -26,31 +26,31 @@ use crate::rollout::status::details::RevertState;
 use crate::rollout::status::verdict::{ReleaseVerdict, VerdictCause};
 
 /// The text of a change about which there is no more to say.
-pub(crate) const LIVE: &str = "live";
+pub const LIVE: &str = "live";
 
 /// An object before and after a commit. `None`: it has no manifest.
 #[derive(Clone, Debug)]
-pub(crate) struct CommittedChange {
-    pub(crate) key: ObjectKey,
-    pub(crate) before: Option<Object>,
-    pub(crate) after: Option<Object>,
+pub struct CommittedChange {
+    pub key: ObjectKey,
+    pub before: Option<Object>,
+    pub after: Option<Object>,
 }
 
 /// What one commit of the status branch says, after Serin has applied the change.
-pub(crate) struct LaterState<'a> {
-    pub(crate) record: &'a SourceRecord,
+pub struct LaterState<'a> {
+    pub record: &'a SourceRecord,
     /// The manifest that Serin had applied at that commit.
-    pub(crate) manifest: Option<Object>,
+    pub manifest: Option<Object>,
     /// Whether a patch of Serin still hides that manifest.
-    pub(crate) is_hidden: bool,
-    pub(crate) status: Option<AgentStatus>,
+    pub is_hidden: bool,
+    pub status: Option<AgentStatus>,
     /// The rollouts of this and later commits, oldest first, each with the manifest at its start.
-    pub(crate) rollouts: Vec<(RolloutHistory, Option<Object>)>,
+    pub rollouts: Vec<(RolloutHistory, Option<Object>)>,
 }
 
 impl LaterState<'_> {
     /// The result for a `verdict`. If that is live, the text begins with `done`.
-    pub(crate) fn result_of(&self, verdict: &ReleaseVerdict, done: Option<String>) -> ChangeResult {
+    pub fn result_of(&self, verdict: &ReleaseVerdict, done: Option<String>) -> ChangeResult {
         let status = self.status.as_ref();
         let has_test = done.is_some() || self.manifest.as_ref().is_some_and(checks_release);
         let seen = WaitContext {
@@ -69,7 +69,7 @@ impl LaterState<'_> {
         }
     }
 
-    pub(crate) fn first_promotion(&self) -> Option<&RolloutHistory> {
+    pub fn first_promotion(&self) -> Option<&RolloutHistory> {
         self.rollouts
             .iter()
             .map(|(history, _)| history)
@@ -108,7 +108,7 @@ impl ChangedParts {
 }
 
 impl CommittedChange {
-    pub(crate) fn result(&self, later: &LaterState<'_>) -> ChangeResult {
+    pub fn result(&self, later: &LaterState<'_>) -> ChangeResult {
         match (self.own_result(later), later.status.as_ref()) {
             (ChangeResult::Live(text), Some(status)) => match later.verdict_on_stable() {
                 Some(verdict) => later.result_of(verdict, Some(text)),

@@ -14,10 +14,10 @@ use crate::report::AgentCondition;
 use crate::report::view::AgentView;
 
 /// The first line of its files on the status branch. They have `version: 1` like the current ones.
-pub(crate) const HEADER: &str = "# Written by Serin. It is overwritten;";
+pub const HEADER: &str = "# Written by Serin. It is overwritten;";
 
 /// Turns a status or a history into the current format. Invalid documents stay invalid.
-pub(crate) fn upgrade_document(mut document: Value) -> Value {
+pub fn upgrade_document(mut document: Value) -> Value {
     if document["phase"].is_string() {
         upgrade_status(&mut document);
     } else {
@@ -94,7 +94,7 @@ fn reason(text: &Value) -> RollbackReason {
 
 /// Prints the keys of `current` in their order, and then the deprecated ones.
 #[derive(Serialize)]
-pub(crate) struct WithDeprecatedKeys {
+pub struct WithDeprecatedKeys {
     #[serde(flatten)]
     current: AgentView,
     #[serde(flatten)]
@@ -103,7 +103,7 @@ pub(crate) struct WithDeprecatedKeys {
 
 impl WithDeprecatedKeys {
     /// An agent in a list. Without `now`, it has no age, which would change all the time.
-    pub(crate) fn in_list(view: &AgentView, now: Option<Timestamp>) -> Self {
+    pub fn in_list(view: &AgentView, now: Option<Timestamp>) -> Self {
         let (status, rollout) = (&view.status, view.status.rollout.as_ref());
         let mut deprecated = json!({
             "namespace": status.agent.namespace,
@@ -122,7 +122,7 @@ impl WithDeprecatedKeys {
     }
 
     /// A single agent.
-    pub(crate) fn alone(view: &AgentView) -> Self {
+    pub fn alone(view: &AgentView) -> Self {
         let (status, mut current) = (&view.status, view.clone());
         let rollout = current.status.rollout.take().map(|rollout| {
             let mut keys = json!(rollout);

@@ -9,7 +9,7 @@ use crate::rollout::status::verdict::{ReleaseVerdict, VerdictCause};
 
 impl AgentStatus {
     /// The health of the agent, as far as its conditions show it.
-    pub(crate) fn health(&self) -> AgentHealth {
+    pub fn health(&self) -> AgentHealth {
         let rollout = match &self.rollout {
             Some(rollout) if rollout.is_paused => AgentHealth::Paused,
             Some(_) => AgentHealth::Progressing,
@@ -28,7 +28,7 @@ impl AgentStatus {
     }
 
     /// The verdict on the live release. `None`: the agent follows no workload, or see `old`.
-    pub(crate) fn verdict(&self) -> Option<&ReleaseVerdict> {
+    pub fn verdict(&self) -> Option<&ReleaseVerdict> {
         self.details.release.as_ref()?.verdict.as_ref()
     }
 
@@ -39,17 +39,17 @@ impl AgentStatus {
     }
 
     /// Whether one of the conditions has this `reason`.
-    pub(crate) fn has_reason(&self, reason: Reason) -> bool {
+    pub fn has_reason(&self, reason: Reason) -> bool {
         self.conditions.iter().any(|condition| known(&condition.reason) == Some(reason))
     }
 
     /// The condition `Suspended`, if the agent has it.
-    pub(crate) fn suspension(&self) -> Option<&AgentCondition> {
+    pub fn suspension(&self) -> Option<&AgentCondition> {
         self.conditions.iter().find(|condition| known(&condition.kind) == Some(ConditionType::Suspended))
     }
 
     /// The condition `Released`, if the release has no verdict yet.
-    pub(crate) fn pending_release(&self) -> Option<&AgentCondition> {
+    pub fn pending_release(&self) -> Option<&AgentCondition> {
         let released = self.conditions.iter().find(|condition| known(&condition.kind) == Some(ConditionType::Released));
         released.filter(|condition| known(&condition.reason) == Some(Reason::Progressing))
     }
@@ -59,24 +59,24 @@ impl AgentStatus {
         self.problems().any(|problem| matches!(known(&problem.reason), Some(Reason::ReleaseFailed | Reason::NotTested)))
     }
 
-    pub(crate) fn has_outage(&self) -> bool {
+    pub fn has_outage(&self) -> bool {
         self.problems().any(|problem| known(&problem.reason).is_some_and(Reason::is_outage))
     }
 
     /// Whether the candidate has failed, and is kept because stable is broken.
-    pub(crate) fn keeps_failed_candidate(&self) -> bool {
+    pub fn keeps_failed_candidate(&self) -> bool {
         self.verdict()
             .map_or_else(|| self.seems_to_keep_candidate(), |verdict| verdict.cause == VerdictCause::FailureKept)
     }
 
     /// The conditions that say that something is wrong.
-    pub(crate) fn problems(&self) -> impl Iterator<Item = &AgentCondition> {
+    pub fn problems(&self) -> impl Iterator<Item = &AgentCondition> {
         self.conditions.iter().filter(|condition| condition.is_problem())
     }
 
     /// The reason of the first problem that does not end by itself, or has lasted for a minute. An
     /// outage comes first, so that it gets a notification of its own.
-    pub(crate) fn lasting_problem(&self) -> Option<&str> {
+    pub fn lasting_problem(&self) -> Option<&str> {
         let is_lasting = |problem: &&AgentCondition| known(&problem.reason) != Some(Reason::RuntimeNotReady);
         let is_outage = |problem: &&AgentCondition| known(&problem.reason).is_some_and(Reason::is_outage);
         self.problems()
@@ -87,7 +87,7 @@ impl AgentStatus {
 }
 
 impl AgentCondition {
-    pub(crate) fn is_problem(&self) -> bool {
+    pub fn is_problem(&self) -> bool {
         self.health().is_problem()
     }
 

@@ -43,7 +43,7 @@ pub enum RolloutOutcome {
 impl RolloutOutcome {
     /// Whether a later commit has ended the rollout, without a verdict on its version. `reason` is
     /// that of a rollback, as the status branch has it.
-    pub(crate) fn is_replacement(self, reason: Option<&str>) -> bool {
+    pub fn is_replacement(self, reason: Option<&str>) -> bool {
         let mut replacing = RollbackReason::ALL.into_iter().filter(|it| it.is_replacement());
         match self {
             Self::Promoted => false,
@@ -67,66 +67,66 @@ impl fmt::Display for RolloutOutcome {
 /// The history of a rollout: `<namespace>/<agent>/history/<rollout>.yaml` on the status branch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct RolloutHistory {
+pub struct RolloutHistory {
     /// The version of this format.
-    pub(crate) version: FormatVersion,
+    pub version: FormatVersion,
     /// The agent.
-    pub(crate) agent: AgentKey,
+    pub agent: AgentKey,
     /// The rollout.
-    pub(crate) rollout: RolloutId,
+    pub rollout: RolloutId,
     /// Pack and version of the candidate.
-    pub(crate) candidate: String,
+    pub candidate: String,
     /// What its author calls it, if that is not `candidate`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) name: Option<String>,
+    pub name: Option<String>,
     /// The commit of the config branch that started the rollout.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) config_commit: Option<CommitSha>,
+    pub config_commit: Option<CommitSha>,
     /// The pack version that stable ran.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) stable_version: Option<String>,
+    pub stable_version: Option<String>,
     /// The version of the candidate.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) candidate_version: Option<String>,
+    pub candidate_version: Option<String>,
     /// Its two versions and its steps. `None`: Serin 0.1.0 has started it, or Serin has ended
     /// before it wrote them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) start: Option<RolloutStart>,
+    pub start: Option<RolloutStart>,
     /// When the rollout started.
-    pub(crate) started_at: Timestamp,
+    pub started_at: Timestamp,
     /// When it was promoted, or when its rollback started.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) ended_at: Option<Timestamp>,
+    pub ended_at: Option<Timestamp>,
     /// `None` while the rollout is in progress.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) outcome: Option<RolloutOutcome>,
+    pub outcome: Option<RolloutOutcome>,
     /// Why it was rolled back.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) reason: Option<String>,
+    pub reason: Option<String>,
     /// More about a failure, such as the metric. For a promotion, what was not checked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) detail: Option<String>,
+    pub detail: Option<String>,
     /// Why it has failed, in one sentence.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) cause: Option<String>,
+    pub cause: Option<String>,
     /// Whether the version was rejected in place, so that the outcome has moved no traffic.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) in_place: bool,
+    pub in_place: bool,
     /// The commit of the decision. For a promoted edit, the commit that started the rollout.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) decision_commit: Option<CommitSha>,
+    pub decision_commit: Option<CommitSha>,
     /// The revert of the promotion, if a person reverted it later.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) revert: Option<PromotionRevert>,
+    pub revert: Option<PromotionRevert>,
     /// The completed steps, in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) steps: Vec<StepHistory>,
+    pub steps: Vec<StepHistory>,
     /// The metrics that `analysis` steps have measured.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) metrics: Vec<MetricHistory>,
+    pub metrics: Vec<MetricHistory>,
     /// Everything else that happened, in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) events: Vec<HistoryEvent>,
+    pub events: Vec<HistoryEvent>,
 }
 
 /// The revert of a promotion.
@@ -169,16 +169,16 @@ impl From<&StepHistory> for StepView {
 
 /// The measurements of one metric in an `analysis` step.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct MetricHistory {
+pub struct MetricHistory {
     /// The number of the step, from 1. The background analysis has 0.
-    pub(crate) step: usize,
+    pub step: usize,
     /// The metric and its measurements.
     #[serde(flatten)]
-    pub(crate) record: MetricRecord,
+    pub record: MetricRecord,
 }
 
 /// Adds the measurements of `newer` that `known` does not have.
-pub(crate) fn add_measurements(known: &mut Vec<MetricHistory>, newer: &[MetricHistory]) {
+pub fn add_measurements(known: &mut Vec<MetricHistory>, newer: &[MetricHistory]) {
     for new in newer {
         let MetricRecord { name, query, condition, last, .. } = &new.record;
         let is_same = |metric: &MetricHistory| {
@@ -218,14 +218,14 @@ pub struct HistoryEvent {
 }
 
 impl MetricHistory {
-    pub(crate) fn place(&self) -> AnalysisPlace {
+    pub fn place(&self) -> AnalysisPlace {
         AnalysisPlace::from_stored(self.step)
     }
 }
 
 impl RolloutHistory {
     /// An empty history. `candidate` is its pack and version.
-    pub(crate) fn new(
+    pub fn new(
         agent: &AgentKey,
         rollout: &RolloutId,
         candidate: &str,
@@ -257,12 +257,12 @@ impl RolloutHistory {
         }
     }
 
-    pub(crate) fn name(&self) -> &str {
+    pub fn name(&self) -> &str {
         self.name.as_ref().unwrap_or(&self.candidate)
     }
 
     /// Returns whether the name has changed. A commit can be found after the verdict.
-    pub(crate) fn update_name(&mut self, state: &RolloutState) -> bool {
+    pub fn update_name(&mut self, state: &RolloutState) -> bool {
         let name = state.candidate_of(&self.rollout).map(CandidateVersion::name).filter(|name| name != self.name());
         let has_changed = name.is_some();
         self.name = name.or(self.name.take());
@@ -270,18 +270,12 @@ impl RolloutHistory {
     }
 
     /// Why it was rolled back, beyond the `reason`. Can be empty.
-    pub(crate) fn cause(&self) -> &str {
+    pub fn cause(&self) -> &str {
         self.cause.as_ref().or(self.detail.as_ref()).map_or("", String::as_str)
     }
 
     /// Adds a fact. `config_commit` is the commit that Serin has applied.
-    pub(crate) fn add_fact(
-        &mut self,
-        fact: &Fact,
-        config_commit: Option<&CommitSha>,
-        report: &RolloutReport,
-        now: Timestamp,
-    ) {
+    pub fn add_fact(&mut self, fact: &Fact, config_commit: Option<&CommitSha>, report: &RolloutReport, now: Timestamp) {
         self.update_name(&report.state);
         if let Fact::AnalysisFailed { is_event: false, .. } = fact {
             // It repeats an earlier failure, or its rollback follows.
@@ -352,14 +346,14 @@ impl RolloutHistory {
     }
 
     /// Ends the rollout, if it is in progress.
-    pub(crate) fn end(&mut self, outcome: RolloutOutcome, now: Timestamp) {
+    pub fn end(&mut self, outcome: RolloutOutcome, now: Timestamp) {
         if self.outcome.is_none() {
             (self.outcome, self.ended_at) = (Some(outcome), Some(now));
         }
     }
 
     /// Adds the commit of a decision of Serin.
-    pub(crate) fn add_commit(&mut self, commit: &CommitSha) {
+    pub fn add_commit(&mut self, commit: &CommitSha) {
         match &mut self.revert {
             Some(revert) => revert.commit = Some(commit.clone()),
             None => self.decision_commit = Some(commit.clone()),
@@ -367,7 +361,7 @@ impl RolloutHistory {
     }
 
     /// The commit that led to this outcome.
-    pub(crate) fn commit_of(&self, outcome: RolloutOutcome) -> Option<&CommitSha> {
+    pub fn commit_of(&self, outcome: RolloutOutcome) -> Option<&CommitSha> {
         match &self.revert {
             Some(revert) if outcome == RolloutOutcome::RolledBack => revert.commit.as_ref(),
             _ => self.decision_commit.as_ref(),
@@ -375,7 +369,7 @@ impl RolloutHistory {
     }
 
     /// Adds what the status branch has from before a restart.
-    pub(crate) fn continue_from(&mut self, mut before: Self) {
+    pub fn continue_from(&mut self, mut before: Self) {
         let id = |entry: &StepHistory| (entry.step, entry.entered_at);
         before.steps.retain(|old| !self.steps.iter().any(|new| id(new) == id(old)));
         before.events.retain(|old| !self.events.contains(old));
@@ -405,7 +399,7 @@ impl RolloutHistory {
     }
 
     /// All steps of a rollout that has ended.
-    pub(crate) fn step_views(&self) -> Vec<StepView> {
+    pub fn step_views(&self) -> Vec<StepView> {
         let mut steps: Vec<StepView> = self.steps.iter().map(StepView::from).collect();
         let planned = (1..).zip(self.start.iter().flat_map(|start| &start.steps));
         let others = planned.filter(|(step, _)| self.steps.iter().all(|done| done.step != *step));
@@ -424,7 +418,7 @@ impl RolloutHistory {
 
     /// The completed steps, and what the servers said about the last values, one line each. For the
     /// message of a decision commit.
-    pub(crate) fn completed_steps(&self) -> Vec<String> {
+    pub fn completed_steps(&self) -> Vec<String> {
         let line = |entry: &StepHistory| {
             let StepHistory { step, of, what, delivered_weight, .. } = entry;
             let took = render_duration(entry.completed_at.duration_since(entry.entered_at));
@@ -449,7 +443,7 @@ impl RolloutHistory {
     }
 
     /// The results of `pairwise`.
-    pub(crate) fn comparisons(&self) -> impl Iterator<Item = PairwiseResult> {
+    pub fn comparisons(&self) -> impl Iterator<Item = PairwiseResult> {
         self.metrics.iter().filter_map(|metric| PairwiseResult::of(&metric.record))
     }
 }

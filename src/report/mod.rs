@@ -15,47 +15,47 @@
 //! | What does a rollout change? | `change` |
 //! | What still works as in earlier formats? | `deprecated`, `old` |
 
-pub(crate) mod abort_notes;
-pub(crate) mod applied;
-pub(crate) mod change;
+pub mod abort_notes;
+pub mod applied;
+pub mod change;
 mod cluster;
-pub(crate) mod commit_page;
-pub(crate) mod commit_result;
-pub(crate) mod release_result;
-pub(crate) mod deprecated;
+pub mod commit_page;
+pub mod commit_result;
+pub mod release_result;
+pub mod deprecated;
 mod health;
-pub(crate) mod history;
+pub mod history;
 mod next;
-pub(crate) mod old;
-pub(crate) mod outlook;
+pub mod old;
+pub mod outlook;
 mod pods;
-pub(crate) mod preset;
-pub(crate) mod rejection;
+pub mod preset;
+pub mod rejection;
 mod shown;
 mod sources;
 mod start;
-pub(crate) mod statements;
-pub(crate) mod status;
-pub(crate) mod times;
-pub(crate) mod view;
-pub(crate) mod wait;
+pub mod statements;
+pub mod status;
+pub mod times;
+pub mod view;
+pub mod wait;
 
 use serde::{Deserialize, Serialize};
 
 pub use cluster::{ClusterRecord, DecidedDirectory, rival_clusters};
 pub use history::{HistoryEvent, PromotionRevert, RolloutOutcome, StepHistory};
 pub use next::NextEvent;
-pub(crate) use pods::restarted_pods;
+pub use pods::restarted_pods;
 pub use pods::{AgentPods, PodCounts, UnreadyPod};
 pub use sources::{FetchFailure, SourceStatus, SourcesStatus, UnappliedManifest};
-pub(crate) use sources::{missing_agents, problem_of};
+pub use sources::{missing_agents, problem_of};
 pub use start::RolloutStart;
 pub use status::{AgentCondition, LastOutcome, RolloutStatus};
 pub use view::{DecisionView, StepState, StepView};
 
 pub use crate::api::conditions::AgentHealth;
-pub use crate::released::history::{MetricHistory, RolloutHistory, add_measurements};
-pub use crate::released::report::{AgentStatus, AgentView, agent_views};
+pub use history::RolloutHistory;
+pub use status::AgentStatus;
 
 /// The field `version` of a file on the status branch: always 1.
 ///

@@ -10,19 +10,19 @@ use crate::rollout::status::waits_for::WaitsFor;
 
 /// What an agent waits for.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct AgentOutlook {
+pub struct AgentOutlook {
     /// The words after "waits for".
-    pub(crate) awaited: String,
+    pub awaited: String,
     /// Whether nothing happens until a person acts.
-    pub(crate) needs_person: bool,
-    pub(crate) until: Option<Timestamp>,
+    pub needs_person: bool,
+    pub until: Option<Timestamp>,
     /// `None`: the agent is at rest.
-    pub(crate) then: Option<String>,
+    pub then: Option<String>,
 }
 
 impl AgentView {
     /// What the agent waits for.
-    pub(crate) fn outlook(&self) -> AgentOutlook {
+    pub fn outlook(&self) -> AgentOutlook {
         let waits_for = self.awaited();
         let runs_unproven = self.has_unproven_pods();
         let then = match (&self.next, self.current(), self.status.phase) {
@@ -72,17 +72,17 @@ impl AgentView {
     }
 
     /// The step in progress.
-    pub(crate) fn current(&self) -> Option<&StepView> {
+    pub fn current(&self) -> Option<&StepView> {
         self.steps.iter().find(|step| step.state == StepState::Current)
     }
 
     /// Why a metric has no value, such as NaN.
-    pub(crate) fn measurement_problem(&self) -> Option<&str> {
+    pub fn measurement_problem(&self) -> Option<&str> {
         self.status.waits_for.as_ref()?.problem.as_deref()
     }
 
     /// `maxSamples` of a metric whose verdict is open.
-    pub(crate) fn sample_limit(&self, metric: &str) -> Option<u64> {
+    pub fn sample_limit(&self, metric: &str) -> Option<u64> {
         self.status.waits_for.as_ref()?.max_samples.get(metric).copied().map(u64::from)
     }
 }

@@ -107,7 +107,7 @@ pub(super) fn unready_pods(agent: &Object, objects: &[Arc<Object>]) -> Vec<Unrea
 }
 
 /// The names of those `pods` that have restarted, each with how its container has ended last.
-pub(crate) fn restarted_pods(pods: &[Arc<Object>], now: Timestamp) -> Vec<(String, String)> {
+pub fn restarted_pods(pods: &[Arc<Object>], now: Timestamp) -> Vec<(String, String)> {
     let mut pods: Vec<Pod<'_>> =
         pods.iter().filter_map(|pod| Pod::read(pod, now)).filter(|it| it.restarts > 0).collect();
     pods.sort_by_key(|pod| Reverse(pod.restarts));

@@ -13,7 +13,7 @@ use crate::object::Object;
 /// The settings that a preset covers, with the values that the agent has.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct ResolvedPreset {
+pub struct ResolvedPreset {
     name: String,
     on_edit: String,
     /// The mode, or `detected`.
@@ -25,7 +25,7 @@ pub(crate) struct ResolvedPreset {
 
 impl ResolvedPreset {
     /// `None`: the agent has no preset.
-    pub(crate) fn of(agent: &Object) -> Option<Self> {
+    pub fn of(agent: &Object) -> Option<Self> {
         // Omnia's CRD lacks the field, and only the preset includes content.
         let preset = if VersionContent::of(agent).is_some() { Preset::Safe } else { Preset::of(agent) };
         let written = rollout_of(agent.spec()).filter(|_| preset != Preset::None)?;

@@ -11,30 +11,30 @@ use crate::rollout::state::candidates::RejectedCandidate;
 use crate::rollout::status::verdict::VerdictCause;
 
 impl AgentStatus {
-    pub(crate) fn mode(&self) -> RolloutMode {
+    pub fn mode(&self) -> RolloutMode {
         self.state.as_ref().map(|state| state.mode()).unwrap_or_default()
     }
 
     /// Whether a rollout that has ended for this `reason` has left its version with the users.
-    pub(crate) fn has_only_rejected(&self, reason: Option<&str>) -> bool {
+    pub fn has_only_rejected(&self, reason: Option<&str>) -> bool {
         let mut failures =
             RollbackReason::ALL.into_iter().filter(|known| known.is_failure() || *known == RollbackReason::Aborted);
         !self.mode().runs_pods() && failures.any(|failure| reason == Some(&failure.to_string()))
     }
 
     /// Whether a rollback for this `reason` only means that another version has come.
-    pub(crate) fn was_replaced_in_place(&self, reason: Option<&str>) -> bool {
+    pub fn was_replaced_in_place(&self, reason: Option<&str>) -> bool {
         !self.mode().runs_pods() && !self.has_only_rejected(reason)
     }
 
     /// What Serin has done with a version whose rollout has ended for this `reason`.
-    pub(crate) fn rollback_verb(&self, reason: Option<&str>) -> &'static str {
+    pub fn rollback_verb(&self, reason: Option<&str>) -> &'static str {
         let mode = if self.has_only_rejected(reason) { self.mode() } else { RolloutMode::Canary };
         mode.words().rejected
     }
 
     /// An `outcome` in a list for people.
-    pub(crate) fn outcome_word(&self, outcome: &RolloutOutcome, reason: Option<&str>) -> String {
+    pub fn outcome_word(&self, outcome: &RolloutOutcome, reason: Option<&str>) -> String {
         // After a replaced promotion, stable keeps the version, so nothing was rolled back.
         let is_superseded = self.deploy_record().is_some() && reason == Some(&RollbackReason::Superseded.to_string());
         if self.has_only_rejected(reason) {
@@ -47,7 +47,7 @@ impl AgentStatus {
     }
 
     /// The rejection that is being carried out, or that has ended the last rollout.
-    pub(crate) fn last_rejection(&self) -> Option<&RejectedCandidate> {
+    pub fn last_rejection(&self) -> Option<&RejectedCandidate> {
         let rollout = match (&self.rollout, &self.last_outcome) {
             (Some(active), _) if self.phase == PhaseName::RollingBack => &active.id,
             (None, Some(last)) if last.outcome == RolloutOutcome::RolledBack => &last.rollout,
@@ -57,7 +57,7 @@ impl AgentStatus {
     }
 
     /// The [`Self::last_rejection`], unless a newer release or error has followed it.
-    pub(crate) fn current_rejection(&self) -> Option<&RejectedCandidate> {
+    pub fn current_rejection(&self) -> Option<&RejectedCandidate> {
         let rejected = self.last_rejection()?;
         // For a few seconds after a rollout, the verdict is still that of the rollout.
         let verdict = self.verdict().filter(|_| self.rollout.is_some() || !self.has_conditions_of_rollout());
@@ -69,7 +69,7 @@ impl AgentStatus {
     }
 
     /// Whether `serin retry` starts the version of [`Self::current_rejection`] again.
-    pub(crate) fn can_retry(&self) -> bool {
+    pub fn can_retry(&self) -> bool {
         let Some(rejected) = self.current_rejection() else { return false };
         let is_in_git = self.labels.contains_key(SOURCE_LABEL);
         let is_reachable = match self.deploy_record() {
@@ -81,7 +81,7 @@ impl AgentStatus {
     }
 
     /// Whether `serin retry --accept` does.
-    pub(crate) fn can_accept(&self) -> bool {
+    pub fn can_accept(&self) -> bool {
         self.can_retry() && self.last_rejection().is_some_and(|rejected| !rejected.waivable().is_empty())
     }
 }

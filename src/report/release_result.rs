@@ -13,16 +13,16 @@ use crate::rollout::input::deployed::ReleaseId;
 use crate::rollout::status::details::{CommitDetails, CommitProgress, ReleaseDetails, StatusDetails};
 use crate::rollout::status::verdict::{ReleaseVerdict, VerdictCause, VerdictState};
 
-pub(crate) const UNOBSERVED: &str = "waiting for Serin to observe this release";
+pub const UNOBSERVED: &str = "waiting for Serin to observe this release";
 
-pub(crate) enum AwaitedRelease {
+pub enum AwaitedRelease {
     /// What the Deployment had at the start.
     Live(ReleaseId),
     /// The release with this commit to `revertPaths`. The hash can be abbreviated.
     Commit(String),
 }
 
-pub(crate) struct ReleaseWait {
+pub struct ReleaseWait {
     awaited: AwaitedRelease,
     /// Whether Serin has begun to judge it during this wait.
     has_seen_rollout: bool,
@@ -31,16 +31,16 @@ pub(crate) struct ReleaseWait {
 }
 
 impl ReleaseWait {
-    pub(crate) fn new(awaited: AwaitedRelease) -> Self {
+    pub fn new(awaited: AwaitedRelease) -> Self {
         Self { awaited, has_seen_rollout: false, failure: None }
     }
 
-    pub(crate) fn switch_to(&mut self, release: ReleaseId) {
+    pub fn switch_to(&mut self, release: ReleaseId) {
         self.awaited = AwaitedRelease::Live(release);
     }
 
     /// Where the release stands, if the Deployment has the release `now`.
-    pub(crate) fn result(&mut self, now: Option<&ReleaseId>, agent: Option<&Object>) -> ChangeResult {
+    pub fn result(&mut self, now: Option<&ReleaseId>, agent: Option<&Object>) -> ChangeResult {
         if let AwaitedRelease::Live(awaited) = &self.awaited
             && !now.is_some_and(|now| now.has_version_of(awaited))
         {
@@ -70,7 +70,7 @@ impl ReleaseWait {
     }
 
     /// Whether the status of an `agent` lacks the awaited commit.
-    pub(crate) fn is_commit_unknown(&self, agent: &Object) -> bool {
+    pub fn is_commit_unknown(&self, agent: &Object) -> bool {
         let AwaitedRelease::Commit(hash) = &self.awaited else { return false };
         StatusDetails::read(agent).release.is_none_or(|release| release.find(hash).is_none())
     }
@@ -139,18 +139,18 @@ fn live_verdict(agent: &Object, release: Option<&ReleaseDetails>, now: &ReleaseI
 }
 
 /// The recent commits to the `revertPaths` of a live `agent`, newest first.
-pub(crate) fn recent_commits(agent: &Object) -> Vec<CommitDetails> {
+pub fn recent_commits(agent: &Object) -> Vec<CommitDetails> {
     StatusDetails::read(agent).release.map(|release| release.commits).unwrap_or_default()
 }
 
 /// Whether the live release of an `agent` is known to have the commit with this `hash`.
-pub(crate) fn is_deployed(agent: &Object, hash: &str) -> bool {
+pub fn is_deployed(agent: &Object, hash: &str) -> bool {
     let release = StatusDetails::read(agent).release;
     release.is_some_and(|release| release.find(hash).is_some_and(|it| it.progress == CommitProgress::Deployed))
 }
 
 /// Whether the only known commit is older than the `agent`, and is not confirmed.
-pub(crate) fn has_only_unconfirmed_commit(agent: &Object) -> bool {
+pub fn has_only_unconfirmed_commit(agent: &Object) -> bool {
     matches!(recent_commits(agent)[..], [CommitDetails { progress: CommitProgress::Pending { .. }, .. }])
 }
 
@@ -163,7 +163,7 @@ fn has_unobserved_retry(agent: &Object) -> bool {
 
 /// Says that the live release of an `agent` may lack the last commit, or that this commit has
 /// failed in another release.
-pub(crate) fn last_commit_note(agent: &Object) -> Option<String> {
+pub fn last_commit_note(agent: &Object) -> Option<String> {
     // A single commit is older than the agent, and plain Helm never confirms it.
     let [CommitDetails { commit, progress }, _, ..] = &recent_commits(agent)[..] else { return None };
     let commit = commit.short();

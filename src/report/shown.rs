@@ -13,7 +13,7 @@ use crate::rollout::status::NO_PROVIDERS;
 
 impl AgentStatus {
     /// The version of the candidate. It never equals the label of stable.
-    pub(crate) fn candidate_label(&self) -> Option<String> {
+    pub fn candidate_label(&self) -> Option<String> {
         let version = &self.rollout.as_ref()?.candidate_version;
         if let Some(name) = self.details.candidate_name.as_ref().filter(|_| is_vague(version)) {
             return Some(name.clone());
@@ -26,7 +26,7 @@ impl AgentStatus {
     }
 
     /// The version of stable, with the commit of the edit that it has got last.
-    pub(crate) fn stable_label(&self) -> Option<String> {
+    pub fn stable_label(&self) -> Option<String> {
         let version = self.stable_version.as_ref()?;
         Some(match self.promoted_candidate().and_then(|candidate| candidate.commit.as_ref()) {
             Some(commit) => format!("{version} from {commit}"),
@@ -42,13 +42,13 @@ impl AgentStatus {
     }
 
     /// What people call the candidate of a `rollout` with this `title`.
-    pub(crate) fn name_of(&self, rollout: &RolloutId, title: &str) -> String {
+    pub fn name_of(&self, rollout: &RolloutId, title: &str) -> String {
         let recorded = self.state.as_ref().and_then(|state| state.candidate_of(rollout));
         recorded.map_or_else(|| title.to_owned(), CandidateVersion::name)
     }
 
     /// The conditions, without those about parts that the agent lacks. Omnia's tools expect them.
-    pub(crate) fn relevant_conditions(&self) -> impl Iterator<Item = &AgentCondition> {
+    pub fn relevant_conditions(&self) -> impl Iterator<Item = &AgentCondition> {
         self.conditions.iter().filter(|condition| match known(&condition.kind) {
             _ if condition.status != "True" => true,
             Some(ConditionType::ProviderReady) => condition.message != NO_PROVIDERS,
@@ -59,13 +59,13 @@ impl AgentStatus {
     }
 
     /// Whether the agent is known to run without a PromptPack.
-    pub(crate) fn lacks_pack(&self) -> bool {
+    pub fn lacks_pack(&self) -> bool {
         let has = |kind: ConditionType| self.conditions.iter().any(|condition| known(&condition.kind) == Some(kind));
         self.deploy_record().is_some() || has(ConditionType::FrameworkReady) && !has(ConditionType::PromptPackReady)
     }
 
     /// `None`: the agent follows no Deployment.
-    pub(crate) fn deploy_record(&self) -> Option<&DeployRecord> {
+    pub fn deploy_record(&self) -> Option<&DeployRecord> {
         self.state.as_ref()?.followed.as_deref()
     }
 }

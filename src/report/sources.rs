@@ -89,13 +89,13 @@ pub struct UnappliedManifest {
 
 impl SourceStatus {
     /// What keeps the cluster from being as in git, apart from the manifests of agents.
-    pub(crate) fn problems(&self) -> impl Iterator<Item = String> {
+    pub fn problems(&self) -> impl Iterator<Item = String> {
         let others = self.not_applied.iter().filter(|manifest| manifest.agent.is_none());
         self.problem.iter().cloned().chain(others.map(|manifest| format!("not applied: {}", manifest.message)))
     }
 
     /// What is wrong with the source, one line each.
-    pub(crate) fn warnings(&self) -> Vec<String> {
+    pub fn warnings(&self) -> Vec<String> {
         let Self { name, fetch_failure, problem, freeze, rivals, not_applied, more_not_applied, .. } = self;
         let mut warnings = Vec::new();
         if let Some(failure) = fetch_failure {
@@ -133,7 +133,7 @@ impl SourceStatus {
 }
 
 /// The agents in git that are not in the cluster, because their manifests are not applied.
-pub(crate) fn missing_agents<'a>(
+pub fn missing_agents<'a>(
     sources: impl IntoIterator<Item = &'a SourceStatus>,
     is_live: impl Fn(&AgentKey) -> bool,
 ) -> Vec<AgentStatus> {
@@ -145,7 +145,7 @@ pub(crate) fn missing_agents<'a>(
 
 /// Why Serin cannot apply or reconcile an agent. Its status may not say so, because Serin cannot
 /// write that either.
-pub(crate) fn problem_of<'a>(sources: impl IntoIterator<Item = &'a SourceStatus>, agent: &AgentKey) -> Option<&'a str> {
+pub fn problem_of<'a>(sources: impl IntoIterator<Item = &'a SourceStatus>, agent: &AgentKey) -> Option<&'a str> {
     let mut manifests = sources.into_iter().flat_map(|source| &source.not_applied);
     manifests.find(|manifest| manifest.agent.as_ref() == Some(agent)).map(|manifest| manifest.message.as_str())
 }

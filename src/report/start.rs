@@ -31,7 +31,7 @@ pub struct RolloutStart {
 impl RolloutStart {
     /// The start of the rollout in progress. `None`: there is no rollout, or Serin 0.1.0 has
     /// started it.
-    pub(crate) fn of(agent: &Object, state: &RolloutState) -> Option<Self> {
+    pub fn of(agent: &Object, state: &RolloutState) -> Option<Self> {
         let rollout = state.active.as_ref()?;
         let (mut stable, candidate) = (rollout.baseline.as_ref()?.stable.clone(), rollout.version()?);
         if stable.pack_ref().version.is_none() {
@@ -56,7 +56,7 @@ impl RolloutStart {
     }
 
     /// The references and the images of stable, and those of the candidate.
-    pub(crate) fn versions(&self) -> [(Version, Vec<&str>); 2] {
+    pub fn versions(&self) -> [(Version, Vec<&str>); 2] {
         [&self.stable, &self.candidate].map(|recorded| {
             let images = recorded[IMAGES].as_array().into_iter().flatten().filter_map(Value::as_str);
             (Version::read(recorded), images.collect())

@@ -76,7 +76,7 @@ pub(super) fn with_problem(problem: &str, message: &str) -> String {
 
 impl AgentStatus {
     /// A message without what it says about [`Self::last_rejection`].
-    pub(crate) fn without_rejection(&self, message: &str) -> String {
+    pub fn without_rejection(&self, message: &str) -> String {
         let Some(rejected) = self.last_rejection() else { return message.to_owned() };
         let hint = rejected.accept_hint(&self.agent).unwrap_or_default();
         let mut message = message.to_owned();
@@ -90,7 +90,7 @@ impl AgentStatus {
     }
 
     /// The `message` of a condition, unless the first lines of `serin status` have it.
-    pub(crate) fn said_once(&self, message: &str) -> String {
+    pub fn said_once(&self, message: &str) -> String {
         let rest = self.without_rejection(message);
         let is_shown = rest.len() > MAX_REPEATED && self.message.contains(&rest);
         let rejection = match self.current_rejection() {
@@ -109,7 +109,7 @@ impl AgentStatus {
 
 /// The statements of a `message`, one for each line, if these begin after `indent` characters. A
 /// long statement continues on an indented line, so that no word is lost.
-pub(crate) fn statement_lines(message: &str, indent: usize) -> Vec<String> {
+pub fn statement_lines(message: &str, indent: usize) -> Vec<String> {
     let width = MAX_LINE.saturating_sub(indent).max(MAX_REPEATED);
     let message = without_controls(&one_line(message));
     let mut lines = Vec::new();

@@ -24,54 +24,54 @@ use crate::rollout::status::waits_for::WaitsFor;
 /// The status of an agent: `<namespace>/<agent>/status.yaml` on the status branch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct AgentStatus {
+pub struct AgentStatus {
     /// The version of this format.
-    pub(crate) version: FormatVersion,
+    pub version: FormatVersion,
     /// The agent.
-    pub(crate) agent: AgentKey,
+    pub agent: AgentKey,
     /// Its labels.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) labels: BTreeMap<String, String>,
+    pub labels: BTreeMap<String, String>,
     /// When the agent was created.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) created_at: Option<Timestamp>,
+    pub created_at: Option<Timestamp>,
     /// The last commit of the config branch that changed the agent. `None` if the agent is not in
     /// git.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) config_commit: Option<CommitSha>,
+    pub config_commit: Option<CommitSha>,
     /// Whether an edit of the versions in the spec is rolled out.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) rolls_out_edits: bool,
+    pub rolls_out_edits: bool,
     /// What its preset has resolved to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) preset: Option<Box<ResolvedPreset>>,
+    pub preset: Option<Box<ResolvedPreset>>,
     /// The phase of the rollout.
-    pub(crate) phase: PhaseName,
+    pub phase: PhaseName,
     /// The rollout in progress.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) rollout: Option<RolloutStatus>,
+    pub rollout: Option<RolloutStatus>,
     /// The pack version that stable runs.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) stable_version: Option<String>,
+    pub stable_version: Option<String>,
     /// What happens, and what is wrong. Never has a remaining time, so that waiting causes no
     /// commits.
     #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub(crate) message: String,
+    pub message: String,
     /// What the agent waits for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) waits_for: Option<WaitsFor>,
+    pub waits_for: Option<WaitsFor>,
     /// The facts behind the messages.
     #[serde(default, skip_serializing_if = "StatusDetails::is_empty")]
-    pub(crate) details: Box<StatusDetails>,
+    pub details: Box<StatusDetails>,
     /// `status.conditions` of the AgentRuntime.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) conditions: Vec<AgentCondition>,
+    pub conditions: Vec<AgentCondition>,
     /// How the last rollout ended.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) last_outcome: Option<LastOutcome>,
+    pub last_outcome: Option<LastOutcome>,
     /// What a new cluster takes over, such as the rejected candidates. `None`: nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) state: Option<Box<RolloutState>>,
+    pub state: Option<Box<RolloutState>>,
 }
 
 /// The rollout in progress.
@@ -111,7 +111,7 @@ pub struct RolloutStatus {
 
 impl RolloutStatus {
     /// The current step, such as `2 of 4`. `None` during a rollback.
-    pub(crate) fn position(&self) -> Option<String> {
+    pub fn position(&self) -> Option<String> {
         Some(format!("{} of {}", self.step?, self.steps?))
     }
 
@@ -215,7 +215,7 @@ impl LastOutcome {
 
 impl AgentStatus {
     /// The status of an agent that does not exist yet, because its manifest is not applied.
-    pub(crate) fn not_applied(agent: AgentKey, why: String) -> Self {
+    pub fn not_applied(agent: AgentKey, why: String) -> Self {
         let (kind, reason) = (ConditionType::Synced.to_string(), Reason::ManifestInvalid.to_string());
         let condition =
             AgentCondition { kind, status: "False".to_owned(), reason, message: why.clone(), last_transition: None };
@@ -240,7 +240,7 @@ impl AgentStatus {
     }
 
     /// Which edits of the agent are rolled out, also if a setting of its source says so.
-    pub(crate) fn on_edit(&self) -> OnEdit {
+    pub fn on_edit(&self) -> OnEdit {
         match self.state.as_ref().and_then(|state| state.last_proven()) {
             _ if !self.rolls_out_edits => OnEdit::Apply,
             Some(proven) if proven.has_pods() => OnEdit::RolloutAll,
@@ -250,13 +250,13 @@ impl AgentStatus {
 
     /// Whether users may reach stable pods of another version, so that the delivered weight is an
     /// estimate. A full weight is certain, except in a rollback, where it includes those pods.
-    pub(crate) fn has_unknown_split(&self) -> bool {
+    pub fn has_unknown_split(&self) -> bool {
         let is_full = self.rollout.as_ref().is_some_and(|rollout| rollout.delivered_weight == Weight::FULL);
         self.details.old_stable_pods.is_some() && (!is_full || self.phase == PhaseName::RollingBack)
     }
 
     /// The status of a live agent, without the commits that only the caller knows.
-    pub(crate) fn new(live: &Object, report: &RolloutReport) -> Self {
+    pub fn new(live: &Object, report: &RolloutReport) -> Self {
         let state = &report.state;
         let mut details = Box::new(StatusDetails::read(live));
         // The message comes from the report, which can be newer than the live status.

@@ -3,17 +3,17 @@
 use jiff::{SignedDuration, Timestamp};
 
 /// A time in UTC, to the second.
-pub(crate) fn absolute(at: Timestamp) -> String {
+pub fn absolute(at: Timestamp) -> String {
     at.strftime("%Y-%m-%d %H:%M:%S UTC").to_string()
 }
 
 /// An absolute and a relative time.
-pub(crate) fn moment(at: Timestamp, now: Timestamp) -> String {
+pub fn moment(at: Timestamp, now: Timestamp) -> String {
     format!("{} ({})", absolute(at), distance(at, now))
 }
 
 /// A relative time, such as `5m ago`.
-pub(crate) fn distance(at: Timestamp, now: Timestamp) -> String {
+pub fn distance(at: Timestamp, now: Timestamp) -> String {
     let distance = at.duration_since(now);
     if distance.is_positive() {
         // Rounded up, so that the time is not over early.
@@ -24,7 +24,7 @@ pub(crate) fn distance(at: Timestamp, now: Timestamp) -> String {
 }
 
 /// A duration, as kubectl formats an age.
-pub(crate) fn span(duration: SignedDuration) -> String {
+pub fn span(duration: SignedDuration) -> String {
     let seconds = duration.as_secs().max(0);
     let (minutes, hours) = (seconds / 60, seconds / 3600);
     let days = hours / 24;

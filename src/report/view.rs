@@ -36,46 +36,46 @@ use crate::rollout::{
 /// It has the fields of the document on the status branch, and more.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct AgentView {
+pub struct AgentView {
     /// The health in one word.
     #[serde(rename = "status")]
-    pub(crate) health: AgentHealth,
+    pub health: AgentHealth,
     /// The fields of the document on the status branch.
     #[serde(flatten)]
-    pub(crate) status: AgentStatus,
+    pub status: AgentStatus,
     /// What happens next. Only the cluster shows it.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) next: Option<NextEvent>,
+    pub next: Option<NextEvent>,
     /// When the current pause ends. Something else can delay `next` beyond that time.
     #[serde(skip)]
-    pub(crate) pause_ends_at: Option<Timestamp>,
+    pub pause_ends_at: Option<Timestamp>,
     /// The numbers of pods. Only the cluster has them.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) pods: Option<AgentPods>,
+    pub pods: Option<AgentPods>,
     /// In place, which of them run the release. Only the cluster has them.
     #[serde(skip)]
-    pub(crate) ready_pods: ReadyPods,
+    pub ready_pods: ReadyPods,
     /// The pods that are not ready. Only read for a single agent.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) unready_pods: Vec<UnreadyPod>,
+    pub unready_pods: Vec<UnreadyPod>,
     /// The steps of the current or the last rollout.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) steps: Vec<StepView>,
+    pub steps: Vec<StepView>,
     /// The measurements of the current or the last rollout.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) metrics: Vec<MetricHistory>,
+    pub metrics: Vec<MetricHistory>,
     /// The last promotions and rollbacks, newest first. The cluster has only one.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) decisions: Vec<DecisionView>,
+    pub decisions: Vec<DecisionView>,
     /// Whether `decisions` has those of the status branch.
     #[serde(skip)]
-    pub(crate) has_history: bool,
+    pub has_history: bool,
     /// The names of their candidates.
     #[serde(skip)]
-    pub(crate) names: BTreeMap<RolloutId, String>,
+    pub names: BTreeMap<RolloutId, String>,
     /// How to see the answers of a rejected version. Only `serin status AGENT` sets this.
     #[serde(skip)]
-    pub(crate) answers: Vec<String>,
+    pub answers: Vec<String>,
 }
 
 /// The progress of a step.
@@ -112,7 +112,7 @@ pub struct StepView {
 
 impl StepView {
     /// The number of the step at which a rollout was rolled back. The steps after it did not start.
-    pub(crate) fn stopped(steps: &[Self], outcome: Option<RolloutOutcome>) -> Option<usize> {
+    pub fn stopped(steps: &[Self], outcome: Option<RolloutOutcome>) -> Option<usize> {
         let first = steps.iter().find(|step| step.state == StepState::Skipped);
         first.filter(|_| outcome == Some(RolloutOutcome::RolledBack)).map(|step| step.step)
     }
@@ -147,7 +147,7 @@ pub struct DecisionView {
 impl AgentView {
     /// Reads the status from the cluster. `objects` has the agent's AgentRollout and Deployments,
     /// and may have others.
-    pub(crate) fn of_cluster(agent: &Object, objects: &[Arc<Object>], now: Timestamp) -> Self {
+    pub fn of_cluster(agent: &Object, objects: &[Arc<Object>], now: Timestamp) -> Self {
         let key = agent.agent_key();
         let recorded = objects.iter().find(|object| object.is_named_by(&ObjectKey::agent_rollout(&key)));
         let state = RolloutState::read(agent, recorded.map(AsRef::as_ref));
@@ -188,7 +188,7 @@ impl AgentView {
     }
 
     /// The status as the status branch has it.
-    pub(crate) fn of_branch(status: &AgentStatus) -> Self {
+    pub fn of_branch(status: &AgentStatus) -> Self {
         let waits_for = status.waits_for.clone().or_else(|| old::waits_for(status));
         Self::of(AgentStatus { waits_for, ..status.clone() })
     }
@@ -212,7 +212,7 @@ impl AgentView {
     }
 
     /// The step or the phase, such as `2/4 pause 5m`. `None`: there is no rollout.
-    pub(crate) fn current_step(&self) -> Option<String> {
+    pub fn current_step(&self) -> Option<String> {
         let step = self.steps.iter().find(|step| step.state == StepState::Current);
         Some(match (self.status.phase, step) {
             (_, Some(step)) => format!("{}/{} {}", step.step, self.steps.len(), step.what),
@@ -223,7 +223,7 @@ impl AgentView {
     }
 
     /// The pods of all versions. In place, that includes the ready ones from before the release.
-    pub(crate) fn total_pods(&self) -> Option<PodCounts> {
+    pub fn total_pods(&self) -> Option<PodCounts> {
         let pods = self.pods?;
         let total = pods.total();
         let outdated = if pods.candidate.is_some() { self.ready_pods.outdated } else { 0 };
@@ -236,7 +236,7 @@ impl AgentView {
     }
 
     /// The version of the candidate. In place, the pods keep a rejected one.
-    pub(crate) fn candidate_label(&self) -> Option<String> {
+    pub fn candidate_label(&self) -> Option<String> {
         let rejected = self.status.last_rejection().filter(|_| self.has_unproven_pods());
         self.status.candidate_label().or_else(|| Some(rejected?.candidate.name()))
     }
@@ -253,13 +253,13 @@ impl AgentView {
     }
 
     /// Adds those of `pods` that belong to the agent and are not ready.
-    pub(crate) fn add_pods(&mut self, agent: &Object, pods: &[Arc<Object>]) {
+    pub fn add_pods(&mut self, agent: &Object, pods: &[Arc<Object>]) {
         self.unready_pods = unready_pods(agent, pods);
     }
 
     /// Adds what Serin says about the agent in the state of its source, unless the conditions show
     /// a problem.
-    pub(crate) fn add_failure(&mut self, failure: Option<&str>) {
+    pub fn add_failure(&mut self, failure: Option<&str>) {
         if let Some(failure) = failure.filter(|_| self.health < AgentHealth::Degraded) {
             self.add_problem(AgentHealth::Degraded, failure);
         }
@@ -272,7 +272,7 @@ impl AgentView {
     }
 
     /// Adds the commits that only the status branch knows.
-    pub(crate) fn add_branch_status(&mut self, status: &AgentStatus) {
+    pub fn add_branch_status(&mut self, status: &AgentStatus) {
         self.status.config_commit = self.status.config_commit.take().or_else(|| status.config_commit.clone());
         if let (Some(ours), Some(theirs)) = (&mut self.status.last_outcome, &status.last_outcome)
             && (&ours.rollout, &ours.outcome) == (&theirs.rollout, &theirs.outcome)
@@ -283,7 +283,7 @@ impl AgentView {
     }
 
     /// Adds the steps and decisions of past rollouts.
-    pub(crate) fn add_histories(&mut self, histories: &[RolloutHistory]) {
+    pub fn add_histories(&mut self, histories: &[RolloutHistory]) {
         self.has_history = true;
         self.names.extend(histories.iter().map(|history| (history.rollout.clone(), history.name().to_owned())));
         let current = self.status.rollout.as_ref().map(|rollout| &rollout.id);
@@ -299,7 +299,7 @@ impl AgentView {
     }
 
     /// What people call the candidate of a decision.
-    pub(crate) fn name_of(&self, decision: &DecisionView) -> String {
+    pub fn name_of(&self, decision: &DecisionView) -> String {
         self.status.name_of(&decision.rollout, self.names.get(&decision.rollout).unwrap_or(&decision.candidate))
     }
 
@@ -333,7 +333,7 @@ impl AgentView {
     }
 
     /// Adds the messages and dates of the commits.
-    pub(crate) fn add_commits(&mut self, commits: &[CommitInfo]) {
+    pub fn add_commits(&mut self, commits: &[CommitInfo]) {
         for decision in &mut self.decisions {
             let info = commits.iter().find(|info| Some(&info.commit) == decision.commit.as_ref());
             decision.subject = info.map(|info| info.subject.clone());
@@ -365,7 +365,7 @@ fn is_message_current(agent: &Object, state: &RolloutState) -> bool {
 }
 
 /// All agents, sorted by namespace and name. `objects` has their AgentRollouts and Deployments.
-pub(crate) fn agent_views(agents: &[Arc<Object>], objects: &[Arc<Object>], now: Timestamp) -> Vec<AgentView> {
+pub fn agent_views(agents: &[Arc<Object>], objects: &[Arc<Object>], now: Timestamp) -> Vec<AgentView> {
     let mut by_name: BTreeMap<(&str, &str), Vec<Arc<Object>>> = BTreeMap::new();
     let kinds: Vec<Kind> = RouterKind::of_routes().collect();
     let (routes, others): (Vec<_>, Vec<_>) = objects.iter().partition(|object| kinds.contains(&object.kind()));
@@ -424,7 +424,7 @@ impl DecisionView {
 }
 
 /// The measurements of the background analysis and of the current step.
-pub(crate) fn measurements(state: &RolloutState) -> Vec<MetricHistory> {
+pub fn measurements(state: &RolloutState) -> Vec<MetricHistory> {
     let background = state.background.iter().flat_map(BackgroundProgress::records);
     let mut all: Vec<_> = background.map(|record| (AnalysisPlace::Background, record)).collect();
     if let Some(Phase::Stepping(progress)) = state.active.as_ref().map(|rollout| &rollout.phase) {

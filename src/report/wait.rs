@@ -9,7 +9,7 @@ use crate::rollout::status::verdict::{ReleaseVerdict, VerdictCause, VerdictState
 
 /// Where a change stands.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum ChangeResult {
+pub enum ChangeResult {
     Pending(String),
     Live(String),
     /// It was live, but stable has another version now.
@@ -25,20 +25,20 @@ pub(crate) enum ChangeResult {
 }
 
 impl ChangeResult {
-    pub(crate) fn not_applied(why: &str) -> Self {
+    pub fn not_applied(why: &str) -> Self {
         Self::NotApplied(format!("not applied: {why}"))
     }
 
-    pub(crate) fn is_failure(&self) -> bool {
+    pub fn is_failure(&self) -> bool {
         matches!(self, Self::Failed(_) | Self::Kept(_) | Self::NotApplied(_))
     }
 
-    pub(crate) fn is_open_or_failed(&self) -> bool {
+    pub fn is_open_or_failed(&self) -> bool {
         self.is_failure() || matches!(self, Self::Pending(_))
     }
 
     /// `None`: Serin applies the manifest of this followed `agent`.
-    pub(crate) fn of_refusal(record: &SourceRecord, agent: &AgentKey, status: Option<&AgentStatus>) -> Option<Self> {
+    pub fn of_refusal(record: &SourceRecord, agent: &AgentKey, status: Option<&AgentStatus>) -> Option<Self> {
         let refusal = status.and_then(|status| status.details.release.as_ref()?.refusal.clone());
         refusal.map(Self::NotApplied).or_else(|| Self::of_refused(record, &ObjectKey::agent(agent)))
     }
@@ -50,7 +50,7 @@ impl ChangeResult {
     }
 
     /// The result for a `verdict`.
-    pub(crate) fn of(verdict: &ReleaseVerdict, seen: &WaitContext<'_>) -> Self {
+    pub fn of(verdict: &ReleaseVerdict, seen: &WaitContext<'_>) -> Self {
         match verdict.state {
             VerdictState::Pending => Self::Pending(match (verdict.cause, seen.rollout) {
                 (VerdictCause::OnTrial | VerdictCause::Promoting, Some(progress)) => progress.to_owned(),
@@ -76,10 +76,10 @@ impl ChangeResult {
 }
 
 /// What a wait adds to the words of a verdict. It never changes the exit code.
-pub(crate) struct WaitContext<'a> {
-    pub(crate) mode: RolloutMode,
+pub struct WaitContext<'a> {
+    pub mode: RolloutMode,
     /// The message of the rollout in progress.
-    pub(crate) rollout: Option<&'a str>,
+    pub rollout: Option<&'a str>,
     /// Says that a live release had no test.
-    pub(crate) untested: Option<&'a str>,
+    pub untested: Option<&'a str>,
 }

@@ -34,36 +34,36 @@ use crate::rollout::writes::{adoption, autoscaler, leave, release, user_objects,
 
 /// What to do about one agent.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Evaluation {
+pub struct Evaluation {
     /// The writes, in order. After an error the rest is skipped, and the next evaluation starts
     /// anew.
-    pub(crate) plan: Plan,
+    pub plan: Plan,
     /// What happened, to be reported once [`Stage::Record`] is done. No later evaluation repeats
     /// it.
-    pub(crate) facts: Vec<Fact>,
+    pub facts: Vec<Fact>,
     /// The decision to commit to the config branch. `None` also cancels an earlier decision that is
     /// not pushed yet.
-    pub(crate) decision: Option<Decision>,
+    pub decision: Option<Decision>,
     /// When to evaluate again, if no object changes before.
-    pub(crate) wake_at: Option<Timestamp>,
+    pub wake_at: Option<Timestamp>,
     /// The measurements to take. Their results belong into the next [`World`].
-    pub(crate) measurements: Vec<MeasurementRequest>,
+    pub measurements: Vec<MeasurementRequest>,
     /// The measurements to take later, unless another evaluation comes first. They do not count for
     /// `wake_at`.
-    pub(crate) upcoming: Vec<UpcomingMeasurement>,
+    pub upcoming: Vec<UpcomingMeasurement>,
     /// The state of the agent, for people.
-    pub(crate) report: RolloutReport,
+    pub report: RolloutReport,
     /// Whether no pod of an earlier version is left, which could need a copy of its content.
-    pub(crate) has_only_current_pods: bool,
+    pub has_only_current_pods: bool,
     /// Whether the plan only records measurements that change no verdict. If so, the agent needs
     /// no new evaluation after that write.
-    pub(crate) adds_only_measurements: bool,
+    pub adds_only_measurements: bool,
     /// Whether the agent needs another evaluation after the next fetch.
-    pub(crate) awaits_fetch: bool,
+    pub awaits_fetch: bool,
 }
 
 /// Decides what to do about one agent.
-pub(crate) fn evaluate(world: &World, now: Timestamp) -> Evaluation {
+pub fn evaluate(world: &World, now: Timestamp) -> Evaluation {
     if world.agent.is_terminating() {
         return being_deleted(world, now);
     }

@@ -13,7 +13,7 @@ use crate::rollout::state::recorded::RolloutState;
 /// Something that happened to a rollout. The engine reports each fact once.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(clippy::large_enum_variant, reason = "an evaluation has few facts, and most are measurements")]
-pub(crate) enum Fact {
+pub enum Fact {
     /// The rollout started.
     Started {
         /// The rollout.
@@ -89,7 +89,7 @@ pub(crate) enum Fact {
 
 impl Fact {
     /// The rollout.
-    pub(crate) fn rollout(&self) -> &RolloutId {
+    pub fn rollout(&self) -> &RolloutId {
         match self {
             Self::Started { rollout, .. }
             | Self::StepCompleted { rollout, .. }
@@ -102,7 +102,7 @@ impl Fact {
     }
 
     /// The name of the fact, as Kubernetes Events and the history show it.
-    pub(crate) fn reason(&self) -> &'static str {
+    pub fn reason(&self) -> &'static str {
         match self {
             Self::Started { .. } => "RolloutStarted",
             Self::StepCompleted { step: Step::Analysis(_), .. } => "RolloutAnalysisPassed",
@@ -116,7 +116,7 @@ impl Fact {
     }
 
     /// What happened, in words.
-    pub(crate) fn message(&self) -> String {
+    pub fn message(&self) -> String {
         match self {
             Self::Started { title, .. } => format!("started the rollout of {title}"),
             Self::StepCompleted { position, step, .. } => {
@@ -140,7 +140,7 @@ impl Fact {
     }
 
     /// Like [`Self::message`], but calls a rejection in place no rollback.
-    pub(crate) fn message_in(&self, state: &RolloutState) -> String {
+    pub fn message_in(&self, state: &RolloutState) -> String {
         match self {
             Self::RolledBack { rollout, title, reason } if *reason != RollbackReason::Superseded => {
                 format!("{} {title}: {reason}", state.rollback_verb(rollout))
@@ -151,7 +151,7 @@ impl Fact {
 
     /// The Kubernetes Event. The start has none, because each Event is a write to etcd: the first
     /// step follows soon.
-    pub(crate) fn event(&self, about: ObjectKey, uid: Uid) -> Option<EventRecord> {
+    pub fn event(&self, about: ObjectKey, uid: Uid) -> Option<EventRecord> {
         let event_type = match self {
             Self::Started { .. } | Self::Measured { .. } | Self::AnalysisFailed { is_event: false, .. } => return None,
             Self::StepCompleted { .. }

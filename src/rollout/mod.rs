@@ -30,45 +30,41 @@
 //! starts the next step, or awaits the promotion after the last one. One plan then records this
 //! state and changes the pods for the new weight.
 
-pub(crate) mod engine;
-pub(crate) mod facts;
-pub(crate) mod input;
+pub mod engine;
+pub mod facts;
+pub mod input;
 pub mod plan;
 pub mod routing;
-pub(crate) mod rules;
+pub mod rules;
 pub mod state;
-pub(crate) mod status;
+pub mod status;
 #[cfg(test)]
 mod tests;
-pub(crate) mod writes;
+pub mod writes;
 
-pub use crate::released::candidates::RejectedCandidate;
-pub use crate::released::fact::{self, Fact};
-pub use crate::released::measurement_request::MeasurementRequest;
-pub use crate::released::measurements::Phase;
-pub use crate::released::rollout::{
-    Evaluation, RolloutReport, after, background, conversations, evaluate, freeze, measurement, on_edit, report, untold,
-};
-pub use crate::released::state::{ActiveRollout, RolloutState, RoutingMode};
-pub use crate::released::world::{self, World};
-pub(crate) use input::deployment::{Deployment, own_deployments};
+pub use engine::{Evaluation, evaluate};
+pub use input::deployment::{Deployment, own_deployments};
 pub use input::git::{
     AgentOrigin, CandidateRemoval, DecisionProgress, EditStage, GitView, ManifestStatus, MovedBase, OverlayView,
     PendingEdit, Veto,
 };
+pub use input::measurement::MeasurementRequest;
 pub use input::measurement::{MeasuredValue, Measurement};
-pub(crate) use input::routes::{hides_candidate, reaching_users};
+pub use input::routes::{hides_candidate, reaching_users};
+pub use input::world::World;
 pub use input::world::{SigningKeysResult, WriteRefusal};
 pub use plan::{Plan, PlannedWrite, Stage, Write};
-pub(crate) use routing::{ROUTERS, RoutedAgent, RouterKind, SeenRoutes};
-pub(crate) use rules::draining::uncounted_event;
+pub use routing::{ROUTERS, RoutedAgent, RouterKind, SeenRoutes};
+pub use rules::draining::uncounted_event;
 pub use rules::on_edit::ClusterManifest;
-pub(crate) use rules::pack_content::needed_pack_contents;
-pub(crate) use rules::pods::missing::PATIENCE;
-pub(crate) use rules::steps::analysis::beyond_limit;
-pub(crate) use rules::transition::WATCH_RETRY;
+pub use rules::pack_content::needed_pack_contents;
+pub use rules::pods::missing::PATIENCE;
+pub use rules::steps::analysis::beyond_limit;
+pub use rules::transition::WATCH_RETRY;
 pub use rules::waiting::Awaited;
 pub use state::StepPosition;
 pub use state::active::PhaseName;
-pub(crate) use status::with_failure;
-pub(crate) use writes::omnia_operator::is_contested;
+pub use state::active::{ActiveRollout, Phase};
+pub use state::recorded::RolloutState;
+pub use status::with_failure;
+pub use writes::omnia_operator::is_contested;

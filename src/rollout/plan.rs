@@ -58,11 +58,11 @@ pub enum Write {
 pub struct Plan(Vec<PlannedWrite>);
 
 impl Plan {
-    pub(crate) fn add(&mut self, stage: Stage, write: Write) {
+    pub fn add(&mut self, stage: Stage, write: Write) {
         self.push(PlannedWrite { stage, write, can_wait: false });
     }
 
-    pub(crate) fn push(&mut self, write: PlannedWrite) {
+    pub fn push(&mut self, write: PlannedWrite) {
         let end = self.0.partition_point(|other| other.stage <= write.stage);
         self.0.insert(end, write);
     }

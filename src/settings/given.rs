@@ -31,7 +31,7 @@ pub enum SettingOrigin {
 
 impl SettingOrigin {
     /// Whether both are of the same sort, so that neither overrides the other.
-    pub(crate) fn is_equal_in_rank(&self, other: &Self) -> bool {
+    pub fn is_equal_in_rank(&self, other: &Self) -> bool {
         std::mem::discriminant(self) == std::mem::discriminant(other)
     }
 }
@@ -48,9 +48,9 @@ impl fmt::Display for SettingOrigin {
 
 /// A value as it was written, and where. It may contain a secret, so it has no `Debug`.
 #[derive(Clone)]
-pub(crate) struct GivenValue {
-    pub(crate) text: String,
-    pub(crate) origin: SettingOrigin,
+pub struct GivenValue {
+    pub text: String,
+    pub origin: SettingOrigin,
 }
 
 /// Given values by the key of their setting. Only lists and maps have several.
@@ -98,7 +98,7 @@ impl GivenSettings {
 
     /// The same for a list, whose items are separated by commas.
     #[must_use]
-    pub(crate) fn with_items(self, key: &str, text: &str) -> Self {
+    pub fn with_items(self, key: &str, text: &str) -> Self {
         let mut given = self.with(key, text);
         if let Some(values) = given.0.get_mut(key).filter(|_| Setting::named(key).is_list()) {
             let origin = values[0].origin.clone();
@@ -122,30 +122,30 @@ impl GivenSettings {
         })
     }
 
-    pub(crate) fn push(&mut self, setting: &'static Setting, value: GivenValue) {
+    pub fn push(&mut self, setting: &'static Setting, value: GivenValue) {
         self.0.entry(setting.key).or_default().push(value);
     }
 
-    pub(crate) fn get(&self, key: &str) -> Option<&GivenValue> {
+    pub fn get(&self, key: &str) -> Option<&GivenValue> {
         self.all(key).first()
     }
 
-    pub(crate) fn all(&self, key: &str) -> &[GivenValue] {
+    pub fn all(&self, key: &str) -> &[GivenValue] {
         self.0.get(key).map(Vec::as_slice).unwrap_or_default()
     }
 
-    pub(crate) fn keys(&self) -> impl Iterator<Item = &'static str> {
+    pub fn keys(&self) -> impl Iterator<Item = &'static str> {
         self.0.keys().copied()
     }
 
     /// Whether these settings are enough to log in to a git server.
-    pub(crate) fn has_secret(&self) -> bool {
+    pub fn has_secret(&self) -> bool {
         self.keys().any(|key| Setting::named(key).scope == Scope::Secret)
     }
 
     /// These settings without some keys.
     #[must_use]
-    pub(crate) fn without(mut self, is_unwanted: impl Fn(&str) -> bool) -> Self {
+    pub fn without(mut self, is_unwanted: impl Fn(&str) -> bool) -> Self {
         self.0.retain(|key, _| !is_unwanted(key));
         self
     }
@@ -153,7 +153,7 @@ impl GivenSettings {
     /// These settings, and those of `weaker` that are not among them. Maps are merged, with the
     /// entries of `weaker` first.
     #[must_use]
-    pub(crate) fn or(mut self, weaker: &Self) -> Self {
+    pub fn or(mut self, weaker: &Self) -> Self {
         for (&key, values) in &weaker.0 {
             let own = self.0.entry(key).or_default();
             if own.is_empty() || Setting::named(key).is_map() {

@@ -8,7 +8,7 @@ use super::parse::{Invalid, Parsed, parse_choice, parse_text};
 use super::problem::SettingProblem;
 use super::resolve::Resolver;
 use crate::git::{Access, RepoAddress, SecretLocation};
-use crate::git_host::{GitHubApp, HostKind, HostProgram, HostSettings, MergeMethod, RequestPolicy, RequestUse};
+use crate::git_host::{GITHUB, GitHubApp, HostProgram, HostSettings, MergeMethod, RequestPolicy, RequestUse};
 
 const PREFIX: &str = "sources[].host.";
 const TYPE: &str = "sources[].host.type";
@@ -62,7 +62,7 @@ pub(super) fn resolve_host(
     let problem = match program {
         None if given.get(TYPE).is_some() => return None,
         None => Some("`host.type` is required"),
-        Some(program) if id.is_some() && program.kind != HostKind::GitHub => Some("only GitHub has apps"),
+        Some(program) if id.is_some() && *program != GITHUB => Some("only GitHub has apps"),
         Some(_) if id.is_some() != given.get("sources[].host.appKeyFile").is_some() => {
             Some("`host.appId` and `host.appKeyFile` require each other")
         }

@@ -15,26 +15,25 @@ mod given;
 mod host;
 mod list;
 mod notifications;
-pub(crate) mod options;
+pub mod options;
 mod parse;
 mod policies;
-pub(crate) mod print;
+pub mod print;
 mod problem;
-pub(crate) mod resolve;
+pub mod resolve;
 mod source;
 #[cfg(test)]
 mod tests;
-pub(crate) mod validated;
+pub mod validated;
 
-pub use crate::released::settings::{LoadedSettings, Settings, SourceSettings, load, render_config};
 pub use environment::Environment;
 pub use given::{GivenSettings, SettingOrigin};
 pub use list::setting_flags;
-pub(crate) use options::SourceOptions;
-pub(crate) use parse::{parse_kind_rule, parse_seconds, parse_source_name};
-pub(crate) use print::yaml_string;
+pub use options::SourceOptions;
+pub use parse::{parse_kind_rule, parse_seconds, parse_source_name};
+pub use print::yaml_string;
 pub use problem::SettingProblems;
-pub(crate) use resolve::load_host;
+pub use resolve::load_host;
 pub use resolve::{SettingsUse, load_log_settings};
 pub use validated::{
     ClusterAccess, ImageSettings, LeaseSettings, LogFormat, LogLevel, LogSettings, POLL_JITTER_PERCENT, StatusBranch,

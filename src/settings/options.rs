@@ -16,38 +16,38 @@ use crate::policy::Policies;
 
 /// The settings of a source, apart from how to connect to its repository.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct SourceOptions {
-    pub(crate) name: SourceName,
+pub struct SourceOptions {
+    pub name: SourceName,
     /// The directory with the manifests. Empty: the whole repository.
-    pub(crate) root: TreePath,
+    pub root: TreePath,
     /// The config branch. `None`: the source follows a tag or a commit, so Serin cannot push.
-    pub(crate) branch: Option<BranchName>,
+    pub branch: Option<BranchName>,
     /// The author of Serin's commits.
-    pub(crate) author: Author,
+    pub author: Author,
     /// The beginning of the subject of each commit.
-    pub(crate) commit_prefix: Option<String>,
+    pub commit_prefix: Option<String>,
     /// Whether decisions are noted in annotations of the manifests.
-    pub(crate) annotates_outcomes: bool,
+    pub annotates_outcomes: bool,
     /// Whether only signed commits are applied.
-    pub(crate) requires_signatures: bool,
+    pub requires_signatures: bool,
     /// Which objects may be applied.
-    pub(crate) rules: Rules,
-    pub(crate) policies: Arc<Policies>,
+    pub rules: Rules,
+    pub policies: Arc<Policies>,
     /// The ServiceAccount that writes its objects. `None`: Serin itself.
-    pub(crate) tenant: Option<TenantAccount>,
+    pub tenant: Option<TenantAccount>,
     /// The sources whose objects this one takes over when they were deleted there.
-    pub(crate) adopt_from: Vec<SourceName>,
+    pub adopt_from: Vec<SourceName>,
     /// The share of its objects that a sync may delete without a confirmation.
-    pub(crate) max_prune_percent: u8,
+    pub max_prune_percent: u8,
     /// How often the branch is fetched.
-    pub(crate) poll_interval: SignedDuration,
+    pub poll_interval: SignedDuration,
     /// The status branch, and the shortest time between two commits on it.
-    pub(crate) status: Option<(BranchName, SignedDuration)>,
+    pub status: Option<(BranchName, SignedDuration)>,
 }
 
 impl SourceOptions {
     /// A source that may apply all kinds, for a simulation or a command that writes to no cluster.
-    pub(crate) fn unrestricted(name: &str, directory: &str) -> Self {
+    pub fn unrestricted(name: &str, directory: &str) -> Self {
         Self {
             name: SourceName::new(name),
             root: TreePath::new(directory),
@@ -67,7 +67,7 @@ impl SourceOptions {
     }
 
     /// The command that makes a new version of a pack that has changed. It cannot edit a chart.
-    pub(crate) fn publish_command(&self) -> Option<String> {
+    pub fn publish_command(&self) -> Option<String> {
         match self.rules.build {
             None => Some(publish_command(&self.root)),
             Some(Recipe::Kustomize) => Some("serin pack publish PROMPTS --path BASE --build kustomize".to_owned()),
@@ -77,12 +77,12 @@ impl SourceOptions {
 
     /// The user who writes the objects of the source in `namespace`, which is empty for objects
     /// without one. `None`: Serin itself.
-    pub(crate) fn writer(&self, namespace: &str) -> Option<String> {
+    pub fn writer(&self, namespace: &str) -> Option<String> {
         let namespace = if namespace.is_empty() { &self.rules.default_namespace } else { namespace };
         self.tenant.as_ref().map(|tenant| tenant.user(namespace))
     }
 }
 
-pub(crate) fn signed(duration: Duration) -> SignedDuration {
+pub fn signed(duration: Duration) -> SignedDuration {
     SignedDuration::try_from(duration).unwrap_or(SignedDuration::MAX)
 }

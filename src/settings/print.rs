@@ -4,17 +4,17 @@ use super::given::SettingOrigin;
 
 /// A value that counts.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct EffectiveValue {
+pub struct EffectiveValue {
     /// The key in the settings file, such as `sources[].author.name`.
-    pub(crate) key: String,
+    pub key: String,
     /// The value in YAML, without secrets.
-    pub(crate) yaml: String,
-    pub(crate) origin: SettingOrigin,
+    pub yaml: String,
+    pub origin: SettingOrigin,
 }
 
 /// Renders the settings as a file that means the same when it is given as `--config`. Secrets in
 /// addresses are printed as `***`, which such a file is refused for.
-pub(crate) fn render_config(values: &[EffectiveValue], warnings: &[String]) -> String {
+pub fn render_config(values: &[EffectiveValue], warnings: &[String]) -> String {
     let mut lines: Vec<String> = warnings.iter().map(|warning| format!("# warning: {warning}")).collect();
     let mut open_sections: Vec<&str> = Vec::new();
     for EffectiveValue { key, yaml, origin } in values {
@@ -32,7 +32,7 @@ pub(crate) fn render_config(values: &[EffectiveValue], warnings: &[String]) -> S
 }
 
 /// A string in YAML, in quotes if a reader could take it for something else.
-pub(crate) fn yaml_string(text: &str) -> String {
+pub fn yaml_string(text: &str) -> String {
     let is_plain = text.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '/')
         && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"./_-@+:".contains(&byte))
         && !text.ends_with(':');

@@ -6,18 +6,18 @@ use super::given::SettingOrigin;
 
 /// A problem, and how to solve it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct SettingProblem {
+pub struct SettingProblem {
     /// Where the value was given; [`SettingOrigin::Default`] if a value is missing.
-    pub(crate) origin: SettingOrigin,
+    pub origin: SettingOrigin,
     /// What is wrong, and where.
-    pub(crate) message: String,
+    pub message: String,
     /// What to do.
-    pub(crate) hint: Option<String>,
+    pub hint: Option<String>,
 }
 
 impl SettingProblem {
     /// A problem without a hint. `what` is wrong with the value from `origin`.
-    pub(crate) fn new(origin: &SettingOrigin, what: impl fmt::Display) -> Self {
+    pub fn new(origin: &SettingOrigin, what: impl fmt::Display) -> Self {
         let message = match origin {
             SettingOrigin::Default => what.to_string(),
             origin => format!("{origin}: {what}"),
@@ -26,7 +26,7 @@ impl SettingProblem {
     }
 
     /// A setting that cannot be used together with something else.
-    pub(crate) fn conflict(origin: &SettingOrigin, key: &str, other: impl fmt::Display) -> Self {
+    pub fn conflict(origin: &SettingOrigin, key: &str, other: impl fmt::Display) -> Self {
         match origin {
             SettingOrigin::Flag(name) | SettingOrigin::Variable(name) => {
                 Self { origin: origin.clone(), message: format!("{name} cannot be used with {other}"), hint: None }
@@ -38,7 +38,7 @@ impl SettingProblem {
     }
 
     #[must_use]
-    pub(crate) fn hint(mut self, hint: impl Into<String>) -> Self {
+    pub fn hint(mut self, hint: impl Into<String>) -> Self {
         self.hint = Some(hint.into());
         self
     }
@@ -61,7 +61,7 @@ pub struct SettingProblems(Vec<SettingProblem>);
 impl SettingProblems {
     /// Sorts the problems: flags, variables, the settings file by line, then missing settings.
     /// Sources that share a value report the same problem, which is kept once.
-    pub(crate) fn new(mut problems: Vec<SettingProblem>) -> Self {
+    pub fn new(mut problems: Vec<SettingProblem>) -> Self {
         let rank = |origin: &SettingOrigin| match origin {
             SettingOrigin::Flag(_) => (0, 0, 0),
             SettingOrigin::Variable(_) => (1, 0, 0),
@@ -74,7 +74,7 @@ impl SettingProblems {
     }
 
     /// Each problem.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &SettingProblem> {
+    pub fn iter(&self) -> impl Iterator<Item = &SettingProblem> {
         self.0.iter()
     }
 }

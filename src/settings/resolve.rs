@@ -42,18 +42,18 @@ pub enum SettingsUse {
 
 /// Settings, and what `--print-config` shows about them.
 #[derive(Clone, Debug)]
-pub(crate) struct LoadedSettings {
-    pub(crate) settings: Settings,
+pub struct LoadedSettings {
+    pub settings: Settings,
     /// What is allowed but probably a mistake.
-    pub(crate) warnings: Vec<String>,
-    pub(crate) values: Vec<EffectiveValue>,
+    pub warnings: Vec<String>,
+    pub values: Vec<EffectiveValue>,
 }
 
 /// Loads the settings from flags, environment variables and the settings file `config`.
 ///
 /// # Errors
 /// All problems at once.
-pub(crate) fn load(
+pub fn load(
     config: Option<&str>,
     given: GivenSettings,
     environment: &Environment,
@@ -108,7 +108,7 @@ pub fn load_log_settings(given: &GivenSettings, environment: &Environment) -> Re
 
 /// Loads the git host of `repo`, for a command. `git` has the login of the user's git. `None`: the
 /// flags name no host.
-pub(crate) fn load_host(
+pub fn load_host(
     given: &GivenSettings,
     repo: &RepoAddress,
     git: &Access,

@@ -17,7 +17,7 @@ use super::problem::SettingProblem;
 use super::resolve::{Resolver, SettingsUse};
 use super::validated::{ClusterAccess, Settings, SourceSettings, WebhookSecret};
 use crate::git::{Access, Author, RepoAddress, Revision};
-use crate::git_host::HostKind;
+use crate::git_host::GITHUB;
 use crate::ids::ClusterName;
 use crate::manifest::rules::{DEFAULT_OWN_NAMESPACE, Namespaces, Rules};
 use crate::manifest::{KindRule, SkipRule};
@@ -141,7 +141,7 @@ fn resolve_source(
     let has_host = resolver.usage == SettingsUse::Daemon || resolver.usage == SettingsUse::Repository && repo.is_http();
     let mut host = has_host.then(|| resolve_host(resolver, given_for_host, &repo, &access)).flatten();
     if let (Some((host, policy)), Some(_)) = (&mut host, &allowed_signers)
-        && host.kind == HostKind::GitHub
+        && *host.program == GITHUB
         && policy.merge.take().is_some()
     {
         let why = "GitHub signs no merge with an ssh key, so `allowedSignersFile` would refuse it";

@@ -27,55 +27,55 @@ pub const POLL_JITTER_PERCENT: u32 = 10;
 
 /// The settings of `serin run`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Settings {
+pub struct Settings {
     /// The name of this cluster. It is part of the name of the status branch and of commit
     /// trailers.
-    pub(crate) cluster_name: ClusterName,
-    pub(crate) cluster: ClusterAccess,
+    pub cluster_name: ClusterName,
+    pub cluster: ClusterAccess,
     /// The sources; at least one. Names are unique.
-    pub(crate) sources: Vec<SourceSettings>,
+    pub sources: Vec<SourceSettings>,
     /// The directory for the bare mirrors of the repositories. Absolute.
-    pub(crate) mirror_dir: PathBuf,
+    pub mirror_dir: PathBuf,
     /// Time limits for git servers.
-    pub(crate) git_limits: NetworkLimits,
+    pub git_limits: NetworkLimits,
     /// The status branch; `None`: no status is written to git.
-    pub(crate) status_branch: Option<StatusBranch>,
+    pub status_branch: Option<StatusBranch>,
     /// Whether analyses may use metadata services.
-    pub(crate) metadata_services: MetadataServices,
+    pub metadata_services: MetadataServices,
     /// Whether requests to pods go through the API server.
-    pub(crate) forwards_ports: bool,
+    pub forwards_ports: bool,
     /// Whether commits quote why evaluations have failed.
-    pub(crate) explanations: Explanations,
+    pub explanations: Explanations,
     /// Whether the history has the answers to failed test conversations.
-    pub(crate) answers: FailedAnswers,
+    pub answers: FailedAnswers,
     /// Address of metrics, health checks and webhooks; `None`: no server.
-    pub(crate) listen: Option<SocketAddr>,
+    pub listen: Option<SocketAddr>,
     /// Address of webhooks; `None`: that of `listen`.
-    pub(crate) webhook_listen: Option<SocketAddr>,
+    pub webhook_listen: Option<SocketAddr>,
     /// Address of the web page; `None`: there is no page.
-    pub(crate) ui_listen: Option<SocketAddr>,
+    pub ui_listen: Option<SocketAddr>,
     /// The address at which people open the web page.
-    pub(crate) ui_url: Option<Url>,
-    pub(crate) log: LogSettings,
+    pub ui_url: Option<Url>,
+    pub log: LogSettings,
     /// The policies for the objects of all sources.
-    pub(crate) policies: Vec<PolicyFile>,
+    pub policies: Vec<PolicyFile>,
     /// What holds all rollouts.
-    pub(crate) freeze: Option<Freeze>,
+    pub freeze: Option<Freeze>,
     /// Whether Istio can split the traffic of agents.
-    pub(crate) mesh: MeshUse,
+    pub mesh: MeshUse,
     /// Images for AgentRuntimes that do not set them.
-    pub(crate) images: ImageSettings,
+    pub images: ImageSettings,
     /// How many agents are reconciled at the same time, 1 to 256.
-    pub(crate) workers: usize,
+    pub workers: usize,
     /// The Lease for leader election; `None`: this Serin always leads.
-    pub(crate) lease: Option<LeaseSettings>,
+    pub lease: Option<LeaseSettings>,
     /// Who gets notifications.
-    pub(crate) recipients: Vec<RecipientSettings>,
+    pub recipients: Vec<RecipientSettings>,
 }
 
 impl Settings {
     /// Fills in the options of each source that follow from other settings.
-    pub(crate) fn completed(mut self) -> Self {
+    pub fn completed(mut self) -> Self {
         let policies = Arc::new(Policies::read(self.policies.clone()));
         for SourceSettings { options, revision, access, .. } in &mut self.sources {
             options.branch = if let Revision::Branch(branch) = revision { Some(branch.clone()) } else { None };
@@ -116,20 +116,20 @@ pub enum ClusterAccess {
 
 /// A source: one repository, revision and directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct SourceSettings {
-    pub(crate) repo: RepoAddress,
+pub struct SourceSettings {
+    pub repo: RepoAddress,
     /// The credentials, apart from those in the address.
-    pub(crate) access: Access,
+    pub access: Access,
     /// The private SSH key that signs the status branch; `None`: it is not signed.
-    pub(crate) status_signing_key: Option<PathBuf>,
+    pub status_signing_key: Option<PathBuf>,
     /// The followed revision. Only a branch can be written to.
-    pub(crate) revision: Revision,
+    pub revision: Revision,
     /// Where the secret of the webhook is; `None`: there is no webhook.
-    pub(crate) webhook: Option<WebhookSecret>,
+    pub webhook: Option<WebhookSecret>,
     /// Its git host, and what Serin does with pull requests there.
-    pub(crate) host: Option<(HostSettings, RequestPolicy)>,
+    pub host: Option<(HostSettings, RequestPolicy)>,
     /// All other settings.
-    pub(crate) options: SourceOptions,
+    pub options: SourceOptions,
 }
 
 /// Where the secret of a webhook is. It is read again when it changes.
@@ -143,18 +143,18 @@ pub enum WebhookSecret {
 
 impl SourceSettings {
     /// Whether decisions can be committed. A tag or a commit can only be read.
-    pub(crate) fn is_writable(&self) -> bool {
+    pub fn is_writable(&self) -> bool {
         matches!(self.revision, Revision::Branch(_))
     }
 
     /// Issues the tokens for git, if it has no credentials but those of a GitHub App.
-    pub(crate) fn issuer(&self) -> Option<Arc<dyn TokenIssuer>> {
+    pub fn issuer(&self) -> Option<Arc<dyn TokenIssuer>> {
         self.host.as_ref().filter(|_| self.repo.receives_passwords() && !self.access.has_secret())?.0.issuer()
     }
 
     /// The mirror of the repository, in a directory below `dir` with the name of the repository.
     /// Each `user`, such as a cluster, has its own mirror: only one process at a time can use it.
-    pub(crate) fn mirror(&self, dir: &Path, user: &str, limits: NetworkLimits) -> MirrorSettings {
+    pub fn mirror(&self, dir: &Path, user: &str, limits: NetworkLimits) -> MirrorSettings {
         let address = self.repo.as_str();
         let name = address.rsplit(['/', ':']).next().unwrap_or_default().trim_end_matches(".git");
         let name: String = name.chars().filter(|c| c.is_ascii_alphanumeric() || *c == '-').take(40).collect();

@@ -15,17 +15,17 @@ use crate::rollout::routing::istio::{hidden_policy, version_subsets};
 
 /// What the ingress routes of a Service add to the plan. Empty if there are none.
 #[derive(Default)]
-pub(crate) struct IngressSetup {
+pub struct IngressSetup {
     /// `spec.rollout.trafficRouting`.
-    pub(crate) traffic_routing: Option<Value>,
-    pub(crate) destination_rule: Option<Object>,
+    pub traffic_routing: Option<Value>,
+    pub destination_rule: Option<Object>,
     /// The step in which the user changes the routes.
-    pub(crate) first_step: String,
-    pub(crate) notes: Vec<String>,
+    pub first_step: String,
+    pub notes: Vec<String>,
 }
 
 impl IngressSetup {
-    pub(crate) fn find(service: &AgentKey, objects: &[Arc<Object>], values: &SerinValues) -> Self {
+    pub fn find(service: &AgentKey, objects: &[Arc<Object>], values: &SerinValues) -> Self {
         if !values.allows_istio() {
             return Self::default();
         }

@@ -26,7 +26,7 @@ struct ValuesLayer<'a> {
 }
 
 /// Where a team sets the replicas of its Deployment.
-pub(crate) struct ReplicaKey {
+pub struct ReplicaKey {
     name: String,
     /// `None`: the Helm values of the environment are unknown.
     file: Option<TreePath>,
@@ -36,7 +36,7 @@ pub(crate) struct ReplicaKey {
 
 impl ReplicaKey {
     /// The step that sets it to 0. `more` continues its first sentence.
-    pub(crate) fn advice(&self, more: &str) -> String {
+    pub fn advice(&self, more: &str) -> String {
         let name = &self.name;
         let Some(file) = &self.file else {
             return format!(
@@ -60,7 +60,7 @@ impl ReplicaKey {
 
 impl TeamRepository<'_> {
     /// `None`: no key in `paths` is certain. The `unconfirmed` paths may override them.
-    pub(crate) fn replica_key(
+    pub fn replica_key(
         &self,
         app: &DeployedApp<'_>,
         paths: &BTreeSet<String>,
@@ -100,7 +100,7 @@ impl TeamRepository<'_> {
     }
 
     /// The errors of Helm for the charts among `paths`.
-    pub(crate) fn chart_failures(&self, deployment: &Object, paths: &BTreeSet<String>) -> Vec<String> {
+    pub fn chart_failures(&self, deployment: &Object, paths: &BTreeSet<String>) -> Vec<String> {
         let files = self.files_in(paths).filter(|file| !self.is_chart(&self.unit_of(file)));
         let values = Vec::from_iter(files.flat_map(|file| self.values_in(file)).map(|layer| layer.values));
         let charts = paths.iter().filter(|path| self.is_chart(path));
@@ -108,7 +108,7 @@ impl TeamRepository<'_> {
     }
 
     /// Whether the charts among `paths` have a number of replicas in each template of a Deployment.
-    pub(crate) fn has_fixed_replicas(&self, paths: &BTreeSet<String>) -> bool {
+    pub fn has_fixed_replicas(&self, paths: &BTreeSet<String>) -> bool {
         let charts = paths.iter().filter(|path| self.is_chart(path)).map(|chart| below(chart, "templates")).collect();
         let texts = self.files_in(&charts).map(|file| String::from_utf8_lossy(&self.yaml[file]));
         let deployments = Vec::from_iter(texts.filter(|text| text.lines().any(|line| line == "kind: Deployment")));

@@ -11,28 +11,28 @@ use crate::object::fields::changed_leaves;
 use crate::object::{Object, items};
 use crate::render::{CHART_FILE, KUSTOMIZATION_FILES, resolve, yaml_values};
 
-pub(crate) struct TeamRepository<'a> {
-    pub(crate) root: &'a Path,
-    pub(crate) yaml: &'a YamlFiles,
+pub struct TeamRepository<'a> {
+    pub root: &'a Path,
+    pub yaml: &'a YamlFiles,
     /// The directory that the user has named, or is in.
-    pub(crate) named: &'a str,
+    pub named: &'a str,
     /// The values files that the user has named.
-    pub(crate) values: &'a [String],
+    pub values: &'a [String],
 }
 
 impl TeamRepository<'_> {
-    pub(crate) fn is_chart(&self, directory: &str) -> bool {
+    pub fn is_chart(&self, directory: &str) -> bool {
         self.yaml.contains_key(&TreePath::new(below(directory, CHART_FILE)))
     }
 
     /// The file of the kustomization in a `directory`.
-    pub(crate) fn kustomization_in(&self, directory: &str) -> Option<TreePath> {
+    pub fn kustomization_in(&self, directory: &str) -> Option<TreePath> {
         let mut files = KUSTOMIZATION_FILES.iter().map(|name| TreePath::new(below(directory, name)));
         files.find(|file| self.yaml.contains_key(file))
     }
 
     /// The directory of the chart or the kustomization that has a `file`, or else the file.
-    pub(crate) fn unit_of(&self, file: &TreePath) -> String {
+    pub fn unit_of(&self, file: &TreePath) -> String {
         let is_unit = |directory: &&str| {
             KUSTOMIZATION_FILES
                 .iter()
@@ -48,20 +48,20 @@ impl TeamRepository<'_> {
     }
 
     /// A `path` from the root of the repository, if it has manifests.
-    pub(crate) fn existing(&self, path: &str) -> Option<String> {
+    pub fn existing(&self, path: &str) -> Option<String> {
         let path = resolve(&TreePath::new(""), path)?.to_string();
         (!path.is_empty() && self.yaml.keys().any(|file| is_in(file.as_str(), &path))).then_some(path)
     }
 
-    pub(crate) fn mentioning(&self, word: &str) -> impl Iterator<Item = &TreePath> {
+    pub fn mentioning(&self, word: &str) -> impl Iterator<Item = &TreePath> {
         self.yaml.iter().filter(move |(_, text)| String::from_utf8_lossy(text).contains(word)).map(|(file, _)| file)
     }
 
-    pub(crate) fn documents(&self, file: &TreePath) -> Vec<Value> {
+    pub fn documents(&self, file: &TreePath) -> Vec<Value> {
         yaml_values(file, &self.yaml[file])
     }
 
-    pub(crate) fn leaves(&self, file: &TreePath) -> Vec<(String, String)> {
+    pub fn leaves(&self, file: &TreePath) -> Vec<(String, String)> {
         self.documents(file)
             .iter()
             .flat_map(|it| changed_leaves(&Value::Null, it))
@@ -72,7 +72,7 @@ impl TeamRepository<'_> {
 
 /// Whether a `document` is a manifest or a patch of a `deployment`, with its image. Kustomize can
 /// add a prefix and a suffix to its name.
-pub(crate) fn has_live_image(document: &Value, deployment: &Object) -> bool {
+pub fn has_live_image(document: &Value, deployment: &Object) -> bool {
     let mut containers = items(&document["spec"]["template"]["spec"]["containers"]);
     document["kind"] == *deployment.kind().kind
         && document["metadata"]["name"].as_str().is_some_and(|name| deployment.name().contains(name))
@@ -80,6 +80,6 @@ pub(crate) fn has_live_image(document: &Value, deployment: &Object) -> bool {
 }
 
 /// The image of the app's container.
-pub(crate) fn image_of(deployment: &Object) -> String {
+pub fn image_of(deployment: &Object) -> String {
     pod_source(&as_agent(deployment)).template().and_then(|workload| workload.image()).unwrap_or_default().to_owned()
 }

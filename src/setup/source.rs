@@ -7,49 +7,49 @@ use serde::Serialize;
 use crate::git::checkout::MAIN_BRANCH;
 
 /// The name of the source, unless it is taken.
-pub(crate) const FIRST_SOURCE: &str = "agents";
+pub const FIRST_SOURCE: &str = "agents";
 
 /// An item of `settings.sources`. Empty lists are omitted, because the settings refuse them.
 #[derive(Default, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct NewSource {
-    pub(crate) name: String,
-    pub(crate) repo: String,
-    pub(crate) branch: String,
-    pub(crate) path: String,
-    pub(crate) default_namespace: String,
+pub struct NewSource {
+    pub name: String,
+    pub repo: String,
+    pub branch: String,
+    pub path: String,
+    pub default_namespace: String,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) build: Option<&'static str>,
+    pub build: Option<&'static str>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) helm: Option<NewChart>,
+    pub helm: Option<NewChart>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) kinds: Vec<String>,
+    pub kinds: Vec<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) adopt_kinds: Vec<String>,
+    pub adopt_kinds: Vec<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) service_accounts: Vec<String>,
+    pub service_accounts: Vec<String>,
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    pub(crate) skip: BTreeSet<String>,
+    pub skip: BTreeSet<String>,
 }
 
 /// The field `helm` of a [`NewSource`].
 #[derive(Clone, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct NewChart {
-    pub(crate) chart: String,
-    pub(crate) release_name: Option<String>,
+pub struct NewChart {
+    pub chart: String,
+    pub release_name: Option<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) values_files: Vec<String>,
+    pub values_files: Vec<String>,
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    pub(crate) skip_kinds: BTreeSet<String>,
+    pub skip_kinds: BTreeSet<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) set: Vec<String>,
-    pub(crate) enforce_schema: bool,
+    pub set: Vec<String>,
+    pub enforce_schema: bool,
 }
 
 impl NewSource {
     /// A source with the `origin` and the `branch` of a clone, if it has them.
-    pub(crate) fn new(origin: Option<&str>, branch: Option<&str>, default_namespace: &str) -> Self {
+    pub fn new(origin: Option<&str>, branch: Option<&str>, default_namespace: &str) -> Self {
         Self {
             name: FIRST_SOURCE.to_owned(),
             repo: without_login(origin.unwrap_or("https://git.example.com/team/config.git")),

@@ -36,13 +36,13 @@ fn pattern(text: &str) -> Regex {
 }
 
 /// Two timelines in the words that both can have.
-pub(crate) struct ComparedTimelines {
-    pub(crate) recorded: String,
-    pub(crate) current: String,
+pub struct ComparedTimelines {
+    pub recorded: String,
+    pub current: String,
 }
 
 impl ComparedTimelines {
-    pub(crate) fn new(recorded: &str, mut current: String) -> Self {
+    pub fn new(recorded: &str, mut current: String) -> Self {
         let reword =
             |found: &Captures<'_>| format!("{}{}", &found[1], beyond_limit(found[2].parse().unwrap_or_default()));
         let mut recorded = LIMIT.replace_all(recorded, reword).into_owned();

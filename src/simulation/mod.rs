@@ -5,12 +5,12 @@
 //! takes less than a second, each run is reproducible, and a fault can happen between any two
 //! reconciles.
 
-pub(crate) mod earlier_words;
+pub mod earlier_words;
 mod run;
 pub mod scenario;
-pub(crate) mod scenario_file;
-pub(crate) mod timeline;
-pub(crate) mod tool;
+pub mod scenario_file;
+pub mod timeline;
+pub mod tool;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -30,7 +30,7 @@ use crate::git::simulated::SimulatedRepository;
 use crate::git::{Repository as _, Revision};
 use crate::git_host::allowance::Allowance;
 use crate::git_host::simulated::SimulatedHost;
-use crate::git_host::{HostKind, RequestPolicy};
+use crate::git_host::{GITHUB, RequestPolicy};
 use crate::ids::{AgentKey, BranchName, ClusterName, CommitSha, TreePath};
 use crate::manifest::Namespaces;
 use crate::measure::SimulatedMetrics;
@@ -49,10 +49,9 @@ use crate::settings::SourceOptions;
 use crate::telemetry::Metrics;
 use crate::workload::WorkloadSettings;
 
-pub use crate::released::controller::source;
 pub use run::{FileTexts, ScenarioError};
-pub(crate) use run::{ScenarioResult, StateObserver, find_manifest, passing_value};
-pub(crate) use timeline::{commit_diff, indented, pack_version};
+pub use run::{ScenarioResult, StateObserver, find_manifest, passing_value};
+pub use timeline::{commit_diff, indented, pack_version};
 
 /// How many reconciles run before the clock moves by a second. Reconciles that trigger each other
 /// forever must not stop the time.
@@ -86,7 +85,7 @@ pub struct Simulation {
 
 impl Simulation {
     /// Starts with an empty cluster and an empty repository. No reconcile is due yet.
-    pub(crate) fn with_sources(start: Timestamp, sources: Vec<SourceOptions>) -> Self {
+    pub fn new(start: Timestamp, sources: Vec<SourceOptions>) -> Self {
         let clock = Arc::new(SimulatedClock::starting_at(start));
         let cluster = SimulatedCluster::new(Arc::clone(&clock) as Arc<dyn Clock>);
         let repository = SimulatedRepository::new("git", Revision::Branch(BranchName::new(MAIN_BRANCH)));
@@ -95,7 +94,7 @@ impl Simulation {
 
     /// A simulation in which Serin has just started on copies of the cluster and the repository.
     /// Scripts, faults and the git host are not copied.
-    pub(crate) fn fork(&self) -> Self {
+    pub fn fork(&self) -> Self {
         let clock = Arc::new(SimulatedClock::starting_at(self.clock.now()));
         let cluster = self.cluster.fork(Arc::clone(&clock) as Arc<dyn Clock>);
         let mut fork = Self::of_parts(clock, cluster, self.repository.fork(), self.sources.clone());
@@ -147,7 +146,7 @@ impl Simulation {
     }
 
     /// Like [`Self::push`], with everything that differs between the files `before` and `after`.
-    pub(crate) fn push_files(&mut self, message: &str, before: &FileTexts, after: &FileTexts) -> CommitSha {
+    pub fn push_files(&mut self, message: &str, before: &FileTexts, after: &FileTexts) -> CommitSha {
         let changed = after.iter().filter(|(path, text)| before.get(*path) != Some(*text));
         let changed = changed.map(|(path, text)| (path.clone(), Some(text.to_vec())));
         let deleted = before.keys().filter(|path| !after.contains_key(*path)).map(|path| (path.clone(), None));
@@ -155,7 +154,7 @@ impl Simulation {
     }
 
     /// The files of the config branch.
-    pub(crate) fn files(&self) -> FileTexts {
+    pub fn files(&self) -> FileTexts {
         self.repository.tip(&self.branch).map(|tip| self.repository.files(&tip)).unwrap_or_default()
     }
 
@@ -174,14 +173,14 @@ impl Simulation {
     }
 
     /// The files with manifests: those of the config branch, or the built ones.
-    pub(crate) fn manifests(&self) -> Result<FileTexts, String> {
+    pub fn manifests(&self) -> Result<FileTexts, String> {
         let built =
             |overlay: Overlay| overlay.build.texts().map(|(path, text)| (path.clone(), Arc::clone(text))).collect();
         Ok(self.overlay()?.map_or_else(|| self.files(), built))
     }
 
     /// Like [`Self::push`], for the new contents of one of [`Self::manifests`], or a new file.
-    pub(crate) fn push_manifest(&mut self, message: &str, path: TreePath, text: Vec<u8>) -> Result<(), String> {
+    pub fn push_manifest(&mut self, message: &str, path: TreePath, text: Vec<u8>) -> Result<(), String> {
         let mut edits = BTreeMap::from([(path, text)]);
         if let Some(overlay) = self.overlay()? {
             edits = overlay.write_to_overlay(&edits).map_err(|failure| failure.to_string())?.edits_since(&overlay);
@@ -194,7 +193,7 @@ impl Simulation {
     ///
     /// # Errors
     /// If the agent is not paused.
-    pub(crate) fn resume(&mut self, agent: &AgentKey) -> Result<usize, String> {
+    pub fn resume(&mut self, agent: &AgentKey) -> Result<usize, String> {
         let files = self.manifests()?;
         let (path, manifest) = find_manifest(&files, agent, &self.sources[0].rules.default_namespace)
             .ok_or_else(|| format!("manifest of {agent} not found"))?;
@@ -268,7 +267,7 @@ impl Simulation {
     /// # Errors
     /// As [`Controller::run`]. The pass is queued again for later.
     pub fn run(&mut self, key: &Task) -> Result<(), PassError> {
-        let outcome = at_once(self.controller.run_and_plan(&Leading::alone(), key)).map(|next| {
+        let outcome = at_once(self.controller.run(&Leading::alone(), key)).map(|next| {
             self.failures.remove(key);
             next.now.into_iter().for_each(|key| self.queue.wake(key));
             next.later.into_iter().for_each(|(key, at)| self.queue.wake_at(key, at));
@@ -310,7 +309,7 @@ impl Simulation {
     }
 
     /// Like [`Self::settle`], but ends after the pass that makes `is_done` true.
-    pub(crate) fn settle_until(&mut self, is_done: impl Fn(&Self) -> bool) {
+    pub fn settle_until(&mut self, is_done: impl Fn(&Self) -> bool) {
         self.follow();
         for _ in 0..RECONCILES_A_SECOND {
             if self.run_next().is_none() || is_done(self) {
@@ -358,7 +357,7 @@ fn controller(
     sources: &[SourceOptions],
     host: Option<&(Arc<SimulatedHost>, RequestPolicy)>,
 ) -> Controller {
-    let allowance = Arc::new(Allowance::new(HostKind::GitHub));
+    let allowance = Arc::new(Allowance::new(&GITHUB));
     // As in the daemon, each source has a mirror of its own.
     let source = |(index, options): (usize, &SourceOptions)| {
         let mirror = if index == 0 { repository.clone() } else { repository.of_other_source() };
@@ -377,7 +376,7 @@ fn controller(
     let (cluster, clock) = (Arc::clone(cluster) as Arc<dyn Cluster>, Arc::clone(clock) as Arc<dyn Clock>);
     let metrics = Arc::clone(metrics) as Arc<dyn MetricSource>;
     let sources = sources.iter().enumerate().map(source).collect();
-    Controller::with_sources(options, cluster, metrics, clock, sources, Metrics::new())
+    Controller::new(options, cluster, metrics, clock, sources, Metrics::new())
 }
 
 /// Runs a future that never waits, because the simulated parts answer at once.

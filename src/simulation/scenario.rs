@@ -8,7 +8,6 @@ use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
 use crate::api::duration::{parse_duration, render_duration};
-pub use crate::released::scenario::{Event, Scenario};
 
 /// The version of the format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
@@ -151,7 +150,7 @@ impl fmt::Display for Component {
 pub struct InvalidScenario(String);
 
 /// Parses a scenario file. The error has the line of an unknown, missing or invalid field.
-pub(crate) fn parse<T: DeserializeOwned>(text: &str) -> Result<T, InvalidScenario> {
+pub fn parse<T: DeserializeOwned>(text: &str) -> Result<T, InvalidScenario> {
     serde_saphyr::from_str(text).map_err(|error| InvalidScenario(error.to_string()))
 }
 

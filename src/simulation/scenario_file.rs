@@ -15,38 +15,38 @@ use crate::simulation::scenario::{
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub(crate) struct Scenario {
+pub struct Scenario {
     /// The version of this format.
-    pub(crate) api_version: ApiVersion,
+    pub api_version: ApiVersion,
     /// Always `Scenario`.
-    pub(crate) kind: ScenarioKind,
+    pub kind: ScenarioKind,
     /// What the scenario shows, in one sentence.
-    pub(crate) description: String,
+    pub description: String,
     /// The directory with the manifests that the config branch starts with, relative to this file.
-    pub(crate) manifests: PathBuf,
+    pub manifests: PathBuf,
     /// The subdirectory that Serin applies, as in the settings of a source. The other files are for
     /// `deploy` events. By default, Serin applies all files.
     #[serde(default)]
-    pub(crate) path: Option<String>,
+    pub path: Option<String>,
     /// The program that builds `manifests`, as in the settings of a source.
     #[serde(default)]
-    pub(crate) build: Option<BuildTool>,
+    pub build: Option<BuildTool>,
     /// The agent that the scenario is about, as `namespace/name`.
     #[cfg_attr(test, schemars(with = "String", regex(pattern = "^[^/]+/.+$")))]
     #[serde(deserialize_with = "agent")]
-    pub(crate) agent: AgentKey,
+    pub agent: AgentKey,
     /// Whether the cluster promotes candidates, as in the settings of a source.
     #[serde(default = "decides_by_default")]
-    pub(crate) decisions: bool,
+    pub decisions: bool,
     /// The events, in order. Only `wait` takes time.
-    pub(crate) events: Vec<Event>,
+    pub events: Vec<Event>,
 }
 
 /// An event.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub(crate) enum Event {
+pub enum Event {
     /// Time passes, for example `90s` or `1h30m`.
     Wait(WaitTime),
     /// A person edits the manifest of the agent and pushes.
@@ -95,26 +95,26 @@ pub(crate) enum Event {
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
-pub(crate) struct AnswerEvent {
+pub struct AnswerEvent {
     /// Only pods with this version of the PromptPack, or this image.
-    pub(crate) version: Option<String>,
+    pub version: Option<String>,
     /// Only messages that contain this text.
-    pub(crate) message: Option<String>,
+    pub message: Option<String>,
     /// The answer. Without it, the pods give a server error.
-    pub(crate) text: Option<String>,
+    pub text: Option<String>,
 }
 
 /// A replacement in a file of the config branch.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
-pub(crate) struct FileEdit {
+pub struct FileEdit {
     /// Its path in the repository.
-    pub(crate) path: String,
+    pub path: String,
     /// A text that the file contains exactly once.
-    pub(crate) from: String,
+    pub from: String,
     /// The new text.
-    pub(crate) to: String,
+    pub to: String,
 }
 
 impl Scenario {
@@ -122,16 +122,16 @@ impl Scenario {
     ///
     /// # Errors
     /// If it is not YAML, or a field is unknown, missing or invalid. The message has the line.
-    pub(crate) fn parse(text: &str) -> Result<Self, InvalidScenario> {
+    pub fn parse(text: &str) -> Result<Self, InvalidScenario> {
         scenario::parse(text)
     }
 }
 
-pub(crate) fn decides_by_default() -> bool {
+pub fn decides_by_default() -> bool {
     true
 }
 
-pub(crate) fn agent<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<AgentKey, D::Error> {
+pub fn agent<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<AgentKey, D::Error> {
     let text = String::deserialize(deserializer)?;
     match text.split_once('/') {
         Some((namespace, name)) => Ok(AgentKey::new(namespace, name)),

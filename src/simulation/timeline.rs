@@ -28,7 +28,7 @@ const NO_ROLLOUT: &str = "no rollout";
 const NO_PODS: &str = "none";
 
 /// The timeline of one agent.
-pub(crate) struct Timeline {
+pub struct Timeline {
     text: String,
     start: Timestamp,
     agent: AgentKey,
@@ -46,7 +46,7 @@ pub(crate) struct Timeline {
 }
 
 impl Timeline {
-    pub(crate) fn new(title: &str, start: Timestamp, agent: AgentKey) -> Self {
+    pub fn new(title: &str, start: Timestamp, agent: AgentKey) -> Self {
         Self {
             text: format!("{}\n\n", without_controls(title)),
             start,
@@ -62,19 +62,19 @@ impl Timeline {
         }
     }
 
-    pub(crate) fn into_text(self) -> String {
+    pub fn into_text(self) -> String {
         self.text
     }
 
     /// Adds an entry.
-    pub(crate) fn add(&mut self, now: Timestamp, line: &str) {
+    pub fn add(&mut self, now: Timestamp, line: &str) {
         let seconds = now.duration_since(self.start).as_secs();
         let (hours, minutes, seconds) = (seconds / 3600, seconds / 60 % 60, seconds % 60);
         let _ = writeln!(self.text, "{hours}:{minutes:02}:{seconds:02}  {}", without_controls(line));
     }
 
     /// Adds everything that changed since the last call.
-    pub(crate) fn update(&mut self, simulation: &Simulation) {
+    pub fn update(&mut self, simulation: &Simulation) {
         let now = simulation.clock.now();
         self.add_commits(simulation);
         let status = self.read_status(simulation);
@@ -122,7 +122,7 @@ impl Timeline {
     }
 
     /// Leaves the existing commits of the repository out of the timeline.
-    pub(crate) fn skip_commits(&mut self, simulation: &Simulation) {
+    pub fn skip_commits(&mut self, simulation: &Simulation) {
         self.new_commits(simulation);
     }
 
@@ -231,7 +231,7 @@ pub(super) fn routed_weight(cluster: &SimulatedCluster, agent: &AgentKey) -> Opt
 }
 
 /// The pack version in a pod template. With a `workloadRef`, the tag of its image.
-pub(crate) fn pack_version(template: &Value) -> Option<&str> {
+pub fn pack_version(template: &Value) -> Option<&str> {
     if template["metadata"]["labels"][WORKLOAD_LABEL].is_string() {
         let ImageRef { name, tag, .. } =
             ImageRef::parse(template.pointer(&main_container(template))?["image"].as_str()?);
@@ -253,12 +253,12 @@ fn own_image(template: &Value) -> Option<&str> {
 }
 
 /// The lines of `text`, below an entry of a timeline.
-pub(crate) fn indented(text: &str) -> String {
+pub fn indented(text: &str) -> String {
     text.lines().map(|line| format!("         {line}\n")).collect()
 }
 
 /// The lines that a commit changes. Of the first commit, only the names of its files.
-pub(crate) fn commit_diff(repository: &SimulatedRepository, commit: &LoggedCommit) -> String {
+pub fn commit_diff(repository: &SimulatedRepository, commit: &LoggedCommit) -> String {
     let name = |path: &TreePath| without_controls(path.as_str());
     let mut text = String::new();
     let after = repository.files(&commit.sha);

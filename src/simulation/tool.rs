@@ -17,7 +17,7 @@ const FIELD_MANAGER: &str = "deployment-tool";
 
 /// The tool of one app.
 #[derive(Default)]
-pub(crate) struct SimulatedTool {
+pub struct SimulatedTool {
     /// The objects of its last deployment.
     applied: BTreeSet<ObjectKey>,
 }
@@ -25,7 +25,7 @@ pub(crate) struct SimulatedTool {
 impl SimulatedTool {
     /// Applies the `files` of a `commit`, names that commit on each Deployment, and prunes the
     /// objects that the files no longer have. An invalid file stops it before the first write.
-    pub(crate) fn deploy(
+    pub fn deploy(
         &mut self,
         cluster: &SimulatedCluster,
         files: &FileTexts,

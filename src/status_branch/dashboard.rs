@@ -30,20 +30,20 @@ pub struct Overview {
     /// Agents that do not exist yet because their manifests are not applied, and why.
     pub invalid: Vec<(AgentKey, String)>,
     /// What else keeps the cluster from being as in git.
-    pub(crate) problems: Vec<String>,
+    pub problems: Vec<String>,
 }
 
 /// If the agents do not fit on one page, those with a rollout in progress come first, then those
 /// with the worst health, then those that were rolled back.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct DashboardRank {
+pub struct DashboardRank {
     has_rollout: bool,
     health: AgentHealth,
     was_rolled_back: bool,
 }
 
 impl DashboardRank {
-    pub(crate) fn of(status: &AgentStatus) -> Self {
+    pub fn of(status: &AgentStatus) -> Self {
         Self {
             has_rollout: status.rollout.is_some(),
             health: status.health(),
@@ -54,14 +54,14 @@ impl DashboardRank {
 
 impl Overview {
     /// The overview of all agents.
-    pub(crate) fn of_agents<'a>(statuses: impl IntoIterator<Item = &'a AgentStatus>) -> Self {
+    pub fn of_agents<'a>(statuses: impl IntoIterator<Item = &'a AgentStatus>) -> Self {
         let mut all: Vec<&AgentStatus> = statuses.into_iter().collect();
         all.sort_by_key(|status| &status.agent);
         Self::of_sorted(all, |status| DashboardRank::of(status), AgentStatus::clone)
     }
 
     /// The overview of `all` agents, sorted by key. Reads only the statuses that it shows.
-    pub(crate) fn of_sorted<T>(
+    pub fn of_sorted<T>(
         mut all: Vec<T>,
         rank: impl Fn(&T) -> DashboardRank,
         status: impl Fn(T) -> AgentStatus,

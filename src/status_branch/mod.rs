@@ -31,11 +31,10 @@ use crate::report::status::AgentStatus;
 use crate::report::{ClusterRecord, deprecated};
 use crate::text::one_line;
 
-pub(crate) use self::dashboard::DashboardRank;
+pub use self::dashboard::DashboardRank;
 pub use self::dashboard::Overview;
 pub use self::message::commit_message;
 pub use self::retention::limit_histories;
-pub use crate::released::report::render;
 
 /// The default name of a status branch begins with this, and ends with the name of the cluster.
 pub const DEFAULT_PREFIX: &str = "serin/status/";
@@ -44,7 +43,7 @@ pub const DEFAULT_PREFIX: &str = "serin/status/";
 pub const CLUSTER: &str = "cluster.yaml";
 
 /// The directory with the records of the sources. No namespace can have this name.
-pub(crate) const SOURCES: &str = "_sources/";
+pub const SOURCES: &str = "_sources/";
 
 /// The path of the dashboard.
 pub const DASHBOARD: &str = "README.md";
@@ -53,7 +52,7 @@ pub const DASHBOARD: &str = "README.md";
 const HEADER: &str = "# Written by Serin. Changes to this file are overwritten: edit the config branch instead.\n";
 
 /// Renders the dashboard and the files of these agents and rollouts.
-pub(crate) fn render_files(
+pub fn render_files(
     cluster: &ClusterName,
     overview: &Overview,
     statuses: impl IntoIterator<Item = impl Borrow<AgentStatus>>,
@@ -72,12 +71,12 @@ pub fn render_cluster(record: &ClusterRecord) -> (TreePath, Vec<u8>) {
 }
 
 /// The path of the record of a source.
-pub(crate) fn source_path(source: &SourceName) -> TreePath {
+pub fn source_path(source: &SourceName) -> TreePath {
     TreePath::new(format!("{SOURCES}{source}.yaml"))
 }
 
 /// Renders the record of a source.
-pub(crate) fn render_source(source: &SourceName, record: &SourceRecord) -> (TreePath, Vec<u8>) {
+pub fn render_source(source: &SourceName, record: &SourceRecord) -> (TreePath, Vec<u8>) {
     (source_path(source), to_yaml(record).into_bytes())
 }
 
@@ -152,7 +151,7 @@ pub fn history_path(agent: &AgentKey, rollout: &RolloutId) -> TreePath {
 }
 
 /// The directory with the histories of `agent`, with a slash at the end.
-pub(crate) fn history_directory(agent: &AgentKey) -> String {
+pub fn history_directory(agent: &AgentKey) -> String {
     format!("{}history/", agent_directory(agent))
 }
 

@@ -30,7 +30,7 @@ pub struct Metrics {
     pub analysis: AnalysisMetrics,
     /// Serin's own metrics.
     pub sync: SyncMetrics,
-    pub(crate) problems: ProblemMetrics,
+    pub problems: ProblemMetrics,
     registry: Arc<Registry>,
 }
 

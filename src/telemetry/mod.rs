@@ -5,7 +5,7 @@
 
 mod agent_family;
 mod analysis_metrics;
-pub(crate) mod event;
+pub mod event;
 pub mod logging;
 pub mod metrics;
 mod problem_metrics;

@@ -203,23 +203,6 @@ fn all_series() -> Metrics {
     metrics
 }
 
-#[test]
-fn the_metrics_of_each_release_have_their_types_and_labels() {
-    let text = all_series().render();
-    let releases = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/releases")).unwrap();
-    for offered in releases.filter_map(|release| std::fs::read(release.unwrap().path().join("offered.yaml")).ok()) {
-        let offered: serde_json::Value = serde_saphyr::from_slice(&offered).unwrap();
-        for metric in offered["metrics"].as_array().unwrap() {
-            let words: Vec<&str> = metric.as_str().unwrap().split(' ').collect();
-            let [name, kind, labels @ ..] = &words[..] else { panic!("{metric}") };
-            let mut family = text.lines().skip_while(|line| *line != format!("# TYPE {name} {kind}"));
-            let series = family.nth(1).unwrap_or_else(|| panic!("{metric} is gone"));
-            let found: Vec<&str> = series.split(['{', ',']).filter_map(|pair| Some(pair.split_once('=')?.0)).collect();
-            assert!(labels.iter().all(|label| found.contains(label)), "{metric}: {series}");
-        }
-    }
-}
-
 #[derive(Clone, Default)]
 struct Buffer(Arc<Mutex<Vec<u8>>>);
 

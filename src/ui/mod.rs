@@ -9,8 +9,8 @@
 //! | `assets` | the style sheet, and the scripts that load the open page again and filter its cases |
 
 mod guard;
-pub(crate) mod page;
-pub(crate) mod read;
+pub mod page;
+pub mod read;
 mod routes;
 
-pub(crate) use routes::page_routes;
+pub use routes::page_routes;

@@ -27,7 +27,7 @@ const ASSETS: [(&str, &str, &str); 4] = [
 ];
 
 /// All routes. Besides loopback, they accept the host of the `public` address.
-pub(crate) fn page_routes(reader: PageReader, public: Option<&Url>) -> Router {
+pub fn page_routes(reader: PageReader, public: Option<&Url>) -> Router {
     let host = public.and_then(Url::host_str).map(str::to_owned);
     Router::new().fallback(answer).with_state((Arc::new(reader), host))
 }

@@ -165,11 +165,7 @@ impl Hooks {
 }
 
 /// Answers `POST /hooks/<source>`.
-pub(crate) async fn answer_hook(
-    State(hooks): State<Arc<Hooks>>,
-    Path(source): Path<String>,
-    request: Request,
-) -> Response {
+pub async fn answer_hook(State(hooks): State<Arc<Hooks>>, Path(source): Path<String>, request: Request) -> Response {
     let (status, text) = match hooks.receive(&source, request).await {
         HookResult::Accepted => (StatusCode::ACCEPTED, "accepted\n"),
         HookResult::Known => (StatusCode::ACCEPTED, "known\n"),

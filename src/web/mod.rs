@@ -15,5 +15,5 @@ mod tests;
 
 pub use health::{Health, HealthCheck};
 pub use hooks::{HookTarget, HookedSource, Hooks};
-pub(crate) use secret::check_hook_secret;
+pub use secret::check_hook_secret;
 pub use server::{BindError, Server, monitoring_routes, webhook_routes};

@@ -18,27 +18,27 @@ const MAX_BYTES: u64 = 64 << 10;
 
 /// Reads a secret from its location.
 #[derive(Debug)]
-pub(crate) struct SecretReader {
+pub struct SecretReader {
     location: WebhookSecret,
     /// The last read and its time.
     last: Mutex<Option<(Timestamp, Result<HookSecret, String>)>>,
 }
 
 /// The result of a read.
-pub(crate) struct SecretRead {
+pub struct SecretRead {
     /// The secret, or why it cannot be read.
-    pub(crate) secret: Result<HookSecret, String>,
+    pub secret: Result<HookSecret, String>,
     /// Whether the previous read succeeded and this one failed. Also `true` if the first read
     /// fails.
-    pub(crate) is_new_error: bool,
+    pub is_new_error: bool,
 }
 
 impl SecretReader {
-    pub(crate) fn new(location: WebhookSecret) -> Self {
+    pub fn new(location: WebhookSecret) -> Self {
         Self { location, last: Mutex::default() }
     }
 
-    pub(crate) fn read(&self, now: Timestamp) -> SecretRead {
+    pub fn read(&self, now: Timestamp) -> SecretRead {
         let mut last = self.last.lock();
         if let Some((time, secret)) = last.as_ref()
             && now.duration_since(*time).abs() < CACHE_TIME
@@ -56,7 +56,7 @@ impl SecretReader {
 ///
 /// # Errors
 /// Why it cannot.
-pub(crate) fn check_hook_secret(location: &WebhookSecret) -> Result<(), String> {
+pub fn check_hook_secret(location: &WebhookSecret) -> Result<(), String> {
     read(location).map(drop)
 }
 

@@ -37,7 +37,7 @@ pub fn render_access(
 
 /// Gives the Role of `agent` also to the accounts of other pods, as far as the settings allow them.
 /// `named` has the names in their specs.
-pub(crate) fn bind_accounts<'a>(
+pub fn bind_accounts<'a>(
     binding: &mut Object,
     agent: &Object,
     named: impl Iterator<Item = Option<&'a str>>,

@@ -44,11 +44,7 @@ pub fn render_autoscaler(agent: &Object, autoscaling: &Autoscaling) -> Result<Ob
 ///
 /// Only the targets in the `manifest` count. The default for memory would scale an app that uses
 /// more than it requests to its maximum.
-pub(crate) fn render_followed_autoscaler(
-    agent: &Object,
-    manifest: &Object,
-    autoscaling: &Autoscaling,
-) -> Option<Object> {
+pub fn render_followed_autoscaler(agent: &Object, manifest: &Object, autoscaling: &Autoscaling) -> Option<Object> {
     let mut object = render_autoscaler(agent, autoscaling).ok()?;
     object.set(&["metadata", "name"], names::routes(agent.name()));
     object.set(&["metadata", "labels"], json!({names::WORKLOAD_LABEL: agent.name()}));
@@ -69,7 +65,7 @@ pub(crate) fn render_followed_autoscaler(
 }
 
 /// The `scaleTargetRef` of the autoscaler of an agent.
-pub(crate) fn scale_target(agent: &Object) -> Value {
+pub fn scale_target(agent: &Object) -> Value {
     let target = Kind::AGENT_ROLLOUT;
     json!({"apiVersion": target.api_version(), "kind": target.kind, "name": agent.name()})
 }

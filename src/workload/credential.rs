@@ -16,7 +16,7 @@ pub fn credential_secret(provider: &Object) -> Option<ObjectKey> {
 }
 
 /// The key of the credential in its Secret. The defaults are those of Omnia's runtime.
-pub(crate) fn secret_key(provider: &Object) -> &str {
+pub fn secret_key(provider: &Object) -> &str {
     let named = provider.text("/spec/credential/secretRef/key").filter(|key| !key.is_empty());
     named.unwrap_or(match provider.text("/spec/type") {
         Some("claude") => "ANTHROPIC_API_KEY",
@@ -36,7 +36,7 @@ pub fn provider_secrets(provider: &Object) -> impl Iterator<Item = ObjectKey> {
 }
 
 /// The Secret whose change replaces the pods that use `provider`.
-pub(crate) fn secret_in_use(provider: &Object) -> Option<ObjectKey> {
+pub fn secret_in_use(provider: &Object) -> Option<ObjectKey> {
     provider_secrets(provider).next()
 }
 

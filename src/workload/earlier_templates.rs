@@ -14,7 +14,7 @@ use crate::api::names::{PROVIDERS_ANNOTATION, STANDALONE_LABEL, STARTUP_HASH_ANN
 use crate::object::Object;
 
 /// The Deployments that earlier releases render for `agent` instead of `rendered`, newest first.
-pub(crate) fn earlier_deployments(agent: &Object, rendered: &Object) -> Vec<Object> {
+pub fn earlier_deployments(agent: &Object, rendered: &Object) -> Vec<Object> {
     let previous = of_0_4_0(agent, rendered);
     let base = previous.as_ref().unwrap_or(rendered);
     let older = of_0_2_0(agent, base).into_iter().chain(of_0_1_0(base));

@@ -69,7 +69,7 @@ pub enum RenderError {
 
 impl RenderError {
     /// The type of the status condition.
-    pub(crate) fn condition_type(&self) -> ConditionType {
+    pub fn condition_type(&self) -> ConditionType {
         match self {
             Self::FrameworkImageUnavailable { .. } => ConditionType::FrameworkReady,
             Self::ToolRegistryCrossNamespace { .. } => ConditionType::ToolRegistryReady,
@@ -84,7 +84,7 @@ impl RenderError {
     }
 
     /// The reason of the status condition.
-    pub(crate) fn condition_reason(&self) -> Reason {
+    pub fn condition_reason(&self) -> Reason {
         match self {
             Self::FrameworkImageUnavailable { .. } => Reason::FrameworkImageUnavailable,
             Self::ToolRegistryCrossNamespace { .. } => Reason::ToolRegistryCrossNamespace,

@@ -118,7 +118,7 @@ pub enum MeshUse {
 impl WorkloadSettings {
     /// The Workspace whose labels and annotations the pods get. These belong to the ServiceAccount
     /// of the Workspace, so an agent that names another account does not get them.
-    pub(crate) fn pod_defaults(&self, agent: &Object) -> Option<&Workspace> {
+    pub fn pod_defaults(&self, agent: &Object) -> Option<&Workspace> {
         let named = agent.text("/spec/podOverrides/serviceAccountName");
         self.workspaces.get(agent.namespace()).filter(|_| named.is_none_or(str::is_empty))
     }

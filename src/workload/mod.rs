@@ -38,7 +38,7 @@ mod eval_worker;
 mod facades;
 mod inputs;
 mod json;
-pub(crate) mod of_deployment;
+pub mod of_deployment;
 mod pod;
 mod proxy_drain;
 mod render;
@@ -48,26 +48,25 @@ mod startup_hash;
 mod tools;
 mod volumes;
 
-pub use crate::released::routing::keys;
-pub(crate) use access::bind_accounts;
+pub use access::bind_accounts;
 pub use access::{readable_secrets, render_access, render_signing_keys};
 pub use autoscaler::{pod_selector, render_autoscaler};
-pub(crate) use autoscaler::{render_followed_autoscaler, scale_target};
+pub use autoscaler::{render_followed_autoscaler, scale_target};
 pub use clients::{A2aAddress, A2aClient, a2a_clients, peer_url, peers};
 pub use container::{DEFAULT_FACADE_IMAGE, DEFAULT_FRAMEWORK, DEFAULT_RUNTIME_IMAGE};
 pub use credential::{credential_digest, credential_secret, provider_secrets};
-pub(crate) use credential::{secret_in_use, secret_key};
+pub use credential::{secret_in_use, secret_key};
 pub use disruption_budget::render_disruption_budget;
-pub(crate) use earlier_templates::earlier_deployments;
+pub use earlier_templates::earlier_deployments;
 pub use error::RenderError;
 pub use eval_worker::{needs_eval_worker, render_eval_worker, service_group};
 pub use facades::{Facades, ManagementPorts};
 pub use inputs::{
     AgentSide, Inputs, MeshUse, ResolvedProvider, SESSION_API_AUDIENCE, SessionApiToken, WorkloadSettings, Workspace,
 };
-pub(crate) use render::version_keys;
+pub use render::version_keys;
 pub use render::{owned_by, render};
-pub(crate) use service::{render_track_service, service_port};
+pub use service::{render_track_service, service_port};
 
 use candidate_config::render_candidate_config;
 use config_hash::config_hash;

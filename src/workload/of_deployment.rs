@@ -29,17 +29,17 @@ const OF_ONE_OBJECT: [&str; 5] = [
 
 /// What the engine decides about the Deployment of one side.
 #[derive(Clone, Copy)]
-pub(crate) struct DeploymentInputs<'a> {
-    pub(crate) side: AgentSide,
-    pub(crate) version_digest: &'a Digest,
-    pub(crate) replicas: u32,
+pub struct DeploymentInputs<'a> {
+    pub side: AgentSide,
+    pub version_digest: &'a Digest,
+    pub replicas: u32,
     /// If set, they replace the values in git.
-    pub(crate) progress_deadline_seconds: Option<u32>,
-    pub(crate) min_ready_seconds: Option<u32>,
+    pub progress_deadline_seconds: Option<u32>,
+    pub min_ready_seconds: Option<u32>,
 }
 
 /// The objects of these kinds in the `spec.workload` of an agent, marked as its own.
-pub(crate) fn marked_objects(agent: &Object, kinds: &[Kind]) -> Vec<Object> {
+pub fn marked_objects(agent: &Object, kinds: &[Kind]) -> Vec<Object> {
     let mark = |mut object: Object| {
         object.set(&["metadata", "labels", WORKLOAD_LABEL], agent.name());
         if object.label(MANAGED_BY_LABEL.0).is_none() {
@@ -54,7 +54,7 @@ pub(crate) fn marked_objects(agent: &Object, kinds: &[Kind]) -> Vec<Object> {
 
 /// The Service of stable, and the Deployment of one side. `agent` has the version of that side in
 /// its spec.
-pub(crate) fn render_workload(
+pub fn render_workload(
     agent: &Object,
     inputs: DeploymentInputs<'_>,
     settings: &WorkloadSettings,
@@ -97,7 +97,7 @@ pub(crate) fn render_workload(
 }
 
 /// Adds what Serin needs to find the pods of a Deployment, and to call them.
-pub(crate) fn label_pods(agent: &Object, deployment: &mut Object, side: AgentSide) {
+pub fn label_pods(agent: &Object, deployment: &mut Object, side: AgentSide) {
     // NetworkPolicies and monitors may select the team's value.
     let managed_by = (MANAGED_BY_LABEL.0, deployment.text(MANAGER_OF_PODS).unwrap_or(MANAGED_BY_LABEL.1));
     let labels = [(WORKLOAD_LABEL, agent.name()), (TRACK_LABEL, side.label()), STANDALONE_LABEL];
@@ -124,7 +124,7 @@ pub(super) fn render_inner_service(agent: &Object) -> Option<Object> {
 }
 
 /// The label selector for the pods of both versions, as an autoscaler reads it.
-pub(crate) fn workload_selector(agent: &Object) -> Option<String> {
+pub fn workload_selector(agent: &Object) -> Option<String> {
     let deployment = pod_source(agent).template()?.part(&Kind::DEPLOYMENT)?;
     Some(LabelSelector::read(&deployment["spec"]["selector"])?.to_string())
 }

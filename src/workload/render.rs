@@ -40,7 +40,7 @@ pub fn render(inputs: &Inputs<'_>) -> Result<Vec<Object>, RenderError> {
 
 /// The keys of all possible objects of one version, without those of routers. They are in the order
 /// to delete them: the Deployment is first.
-pub(crate) fn version_keys(agent: &AgentKey, side: AgentSide) -> Vec<ObjectKey> {
+pub fn version_keys(agent: &AgentKey, side: AgentSide) -> Vec<ObjectKey> {
     let key = |kind, name| ObjectKey::new(kind, &agent.namespace, name);
     let name = agent.name.as_str();
     match side {

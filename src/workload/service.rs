@@ -31,7 +31,7 @@ pub(super) fn render_service(agent: &Object, waypoint: Option<&str>) -> Result<O
 }
 
 /// The Service `name`, which selects the pods of one side.
-pub(crate) fn render_track_service(agent: &Object, name: &str, side: AgentSide) -> Option<Object> {
+pub fn render_track_service(agent: &Object, name: &str, side: AgentSide) -> Option<Object> {
     let mut service = render_inner_service(agent).or_else(|| render_service(agent, None).ok())?;
     service.set(&["metadata", "name"], name);
     service.set(&["metadata", "labels", TRACK_SERVICE_LABEL.0], TRACK_SERVICE_LABEL.1);
@@ -40,7 +40,7 @@ pub(crate) fn render_track_service(agent: &Object, name: &str, side: AgentSide) 
 }
 
 /// The port of the Service that users call.
-pub(crate) fn service_port(agent: &Object) -> Option<u16> {
+pub fn service_port(agent: &Object) -> Option<u16> {
     pod_source(agent).template().map_or_else(|| Some(Facades::of(agent)?.port()), Workload::port)
 }
 

@@ -15,14 +15,15 @@ use serin::git::mirror::{Mirror, MirrorSettings};
 use serin::git::simulated::SimulatedRepository;
 use serin::git::{Access, NetworkLimits, RepoAddress, Repository, Revision};
 use serin::ids::{BranchName, ClusterName, TreePath};
-use serin::manifest::{Namespaces, Schemas};
+use serin::manifest::Namespaces;
 use serin::measure::SimulatedMetrics;
 use serin::object::{Kind, ObjectKey};
 use serin::reconcile::daemon::{Daemon, StopReason};
 use serin::reconcile::leader::{Elector, HolderIdentity, Leadership};
-use serin::reconcile::source::Source;
+use serin::reconcile::sources::Source;
 use serin::reconcile::{Controller, ControllerOptions};
-use serin::simulation::{self, Simulation};
+use serin::settings::SourceOptions;
+use serin::simulation::Simulation;
 use serin::telemetry::Metrics;
 use serin::web::Health;
 use serin::workload::WorkloadSettings;
@@ -51,7 +52,7 @@ fn daemon(
     leadership: Leadership,
 ) -> Arc<Daemon> {
     let clock: Arc<dyn Clock> = Arc::new(SystemClock);
-    let source = Source::new(simulation::source("main", ""), repository, Arc::new(Schemas::embedded()));
+    let source = Source::new(SourceOptions::unrestricted("main", ""), repository);
     let options = ControllerOptions {
         cluster_name: ClusterName::new("test"),
         namespaces: Namespaces::Any,
@@ -159,7 +160,7 @@ async fn after_a_restart_an_idle_agent_gets_one_pass_also_if_git_hangs() {
     const AGENTS: usize = 40;
     let manifests = (0..AGENTS).fold(PACK.to_owned(), |all, number| all + &agent(&format!("agent-{number}")));
     let mut installed =
-        Simulation::new(SystemClock.now() - Duration::from_secs(60), vec![simulation::source("main", "")]);
+        Simulation::new(SystemClock.now() - Duration::from_secs(60), vec![SourceOptions::unrestricted("main", "")]);
     installed.push("add the agents", BTreeMap::from([(TreePath::new("agents.yaml"), Some(manifests.into_bytes()))]));
     installed.run_until(SystemClock.now());
 

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use serin::ids::TreePath;
-use serin::manifest::{LoadedFile, Rules, Schemas, assemble, is_manifest, load_file};
+use serin::manifest::{LoadedFile, Rules, assemble, is_manifest, load_file};
 
 use crate::cli::program::{serin, serin_in};
 
@@ -13,11 +13,10 @@ fn directory() -> PathBuf {
 }
 
 fn load(example: &Path) -> Vec<LoadedFile> {
-    let schemas = Schemas::embedded();
     let paths = fs::read_dir(example).expect("a directory").map(|entry| entry.expect("an entry").path());
     let files = paths.filter_map(|path| {
         let name = TreePath::new(path.file_name().expect("a name").to_str().expect("UTF-8"));
-        is_manifest(&name).then(|| load_file(&name, &fs::read(&path).expect("a file"), &Rules::default(), &schemas))
+        is_manifest(&name).then(|| load_file(&name, &fs::read(&path).expect("a file"), &Rules::default()))
     });
     files.collect()
 }

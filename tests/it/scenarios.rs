@@ -209,15 +209,3 @@ fn a_deploy_event_accepts_a_service_account_prunes_and_locates_an_invalid_file()
     let undeployed = run("{wait: 1m}");
     assert!(undeployed.contains("was not created: followed Deployment shop/bot not found"), "{undeployed}");
 }
-
-#[test]
-fn a_program_with_the_released_types_gets_the_same_timeline() {
-    let scenarios = Path::new(ROOT).join("tests/scenarios");
-    let read = |name: &str| fs::read_to_string(scenarios.join(name)).unwrap();
-    let scenario = serin::simulation::scenario::Scenario::parse(&read("deployment-prompt-fails.yaml")).unwrap();
-    let files = fs::read_dir(scenarios.join(&scenario.manifests)).unwrap().map(|file| {
-        let file = file.unwrap();
-        (serin::ids::TreePath::new(file.file_name().to_str().unwrap()), fs::read(file.path()).unwrap())
-    });
-    assert_eq!(scenario.run(files.collect()).unwrap(), read("deployment-prompt-fails.timeline"));
-}

@@ -17,7 +17,7 @@ pub struct After {
     /// How long it has to run the version.
     pub soak: SignedDuration,
     /// The variables, ConfigMaps and keys of ConfigMaps that are part of a release.
-    pub(crate) compare: Vec<String>,
+    pub compare: Vec<String>,
 }
 
 impl After {
@@ -48,7 +48,7 @@ impl After {
     }
 
     /// The other agent, for people.
-    pub(crate) fn describe(&self, own: &AgentKey) -> String {
+    pub fn describe(&self, own: &AgentKey) -> String {
         let cluster = self.cluster.as_ref().map(|cluster| format!(" in cluster {cluster}"));
         format!("{}{}", self.agent(own), cluster.unwrap_or_default())
     }

@@ -64,7 +64,7 @@ pub struct Rollout {
 
 impl Rollout {
     /// The warning for a `stickySession` that keeps no user on a version.
-    pub(crate) fn why_not_sticky(&self) -> Option<&'static str> {
+    pub fn why_not_sticky(&self) -> Option<&'static str> {
         (self.sticky_session.is_some() && self.headers.user_header.is_none()).then_some(
             "Istio chooses the version for each request, so users see both despite `stickySession`; \
              add `pinVersion: true`",
@@ -72,7 +72,7 @@ impl Rollout {
     }
 
     /// The analyses of the steps and of the background, each with its field.
-    pub(crate) fn analyses(&self) -> impl Iterator<Item = (String, &AnalysisStep)> {
+    pub fn analyses(&self) -> impl Iterator<Item = (String, &AnalysisStep)> {
         let of_steps = self.steps.iter().enumerate().filter_map(|(i, step)| match step {
             Step::Analysis(analysis) => Some((format!("spec.rollout.steps[{i}].analysis"), analysis)),
             Step::SetWeight(_) | Step::Pause(_) => None,
@@ -81,7 +81,7 @@ impl Rollout {
     }
 
     /// The analyses of the background, each with its field.
-    pub(crate) fn in_background(&self) -> impl Iterator<Item = (String, &AnalysisStep)> {
+    pub fn in_background(&self) -> impl Iterator<Item = (String, &AnalysisStep)> {
         let numbered = self.background_analysis.iter().enumerate();
         numbered.map(|(i, analysis)| (format!("spec.rollout.backgroundAnalysis[{i}]"), analysis))
     }
@@ -182,7 +182,7 @@ impl AgentRuntime {
         Self::read_with_hints(object).map_err(|invalid| invalid.errors)
     }
 
-    pub(crate) fn read_with_hints(object: &Object) -> Result<Self, InvalidFields> {
+    pub fn read_with_hints(object: &Object) -> Result<Self, InvalidFields> {
         let mut reader = SpecReader::default();
         let spec = object.at("/spec").unwrap_or(&Value::Null);
         let kind = workload_kind(object);

@@ -12,7 +12,7 @@ use super::pass_count::PassCount;
 use super::verdict::Samples;
 
 /// How often a case runs on each version at most.
-pub(crate) const MAX_TRIES: u32 = 20;
+pub const MAX_TRIES: u32 = 20;
 
 /// A version keeps failing after so many misses. Fewer can come from one short outage.
 const MIN_LEAD: u32 = 7;
@@ -37,7 +37,7 @@ const LUCKY_PASSES: u32 = 3;
 /// What the tries of a case show, in the order in which people want to read it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) enum CaseFinding {
+pub enum CaseFinding {
     /// The candidate keeps failing, and stable passes.
     Broken,
     /// The candidate has missed its only try, or keeps failing without a stable version.
@@ -54,7 +54,7 @@ pub(crate) enum CaseFinding {
 }
 
 impl CaseFinding {
-    pub(crate) fn words(self) -> &'static str {
+    pub fn words(self) -> &'static str {
         match self {
             Self::Broken => "broken",
             Self::Failed => "failed",
@@ -68,26 +68,26 @@ impl CaseFinding {
     }
 
     /// Whether the case counts against the candidate.
-    pub(crate) fn is_failure(self) -> bool {
+    pub fn is_failure(self) -> bool {
         matches!(self, Self::Broken | Self::Failed)
     }
 
     /// Whether the candidate has shown that it can pass the case.
-    pub(crate) fn is_pass(self) -> bool {
+    pub fn is_pass(self) -> bool {
         matches!(self, Self::Flaky | Self::Fixed | Self::Passed)
     }
 }
 
 /// The tries of one case.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct CaseTries {
-    pub(crate) candidate: PassCount,
-    pub(crate) stable: PassCount,
+pub struct CaseTries {
+    pub candidate: PassCount,
+    pub stable: PassCount,
 }
 
 impl CaseTries {
     /// What they show in a metric with so many `cases`.
-    pub(crate) fn finding(self, cases: usize) -> CaseFinding {
+    pub fn finding(self, cases: usize) -> CaseFinding {
         let Self { candidate, stable } = self;
         let most = candidate.passed.max(stable.passed);
         if candidate.missed() + stable.missed() == 0 {
@@ -108,12 +108,12 @@ impl CaseTries {
     }
 
     /// Whether stable leads by more than chance explains in any of so many `comparisons`.
-    pub(crate) fn is_candidate_behind(self, comparisons: usize) -> bool {
+    pub fn is_candidate_behind(self, comparisons: usize) -> bool {
         is_behind(self.candidate, self.stable, comparisons)
     }
 
     /// What the candidate's tries show without a stable version.
-    pub(crate) fn finding_alone(self, cases: usize) -> CaseFinding {
+    pub fn finding_alone(self, cases: usize) -> CaseFinding {
         let PassCount { passed, tries } = self.candidate;
         if passed == tries {
             CaseFinding::Passed
@@ -144,7 +144,7 @@ impl fmt::Display for CaseTries {
 /// What a candidate misses more often than stable, over all cases.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) enum ExcessKind {
+pub enum ExcessKind {
     Answers,
     FirstTries,
     AllTries,
@@ -153,10 +153,10 @@ pub(crate) enum ExcessKind {
 
 /// A candidate that fails a little everywhere.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ExcessMisses {
-    pub(crate) kind: ExcessKind,
-    pub(crate) candidate: PassCount,
-    pub(crate) stable: PassCount,
+pub struct ExcessMisses {
+    pub kind: ExcessKind,
+    pub candidate: PassCount,
+    pub stable: PassCount,
 }
 
 impl fmt::Display for ExcessMisses {
@@ -174,13 +174,13 @@ impl fmt::Display for ExcessMisses {
 
 /// Tries of any cases that have gone to both versions.
 #[derive(Default)]
-pub(crate) struct PairedTries {
+pub struct PairedTries {
     counts: CaseTries,
     differences: PairTally,
 }
 
 impl PairedTries {
-    pub(crate) fn add(&mut self, candidate_passes: bool, stable_passes: bool) {
+    pub fn add(&mut self, candidate_passes: bool, stable_passes: bool) {
         self.counts.candidate.add(candidate_passes);
         self.counts.stable.add(stable_passes);
         self.differences.losses += u32::from(stable_passes && !candidate_passes);
@@ -188,18 +188,18 @@ impl PairedTries {
     }
 
     /// Whether the candidate is behind, and these tries are too few to call that chance.
-    pub(crate) fn needs_more(&self) -> bool {
+    pub fn needs_more(&self) -> bool {
         let lead = self.differences.losses.saturating_sub(self.differences.wins);
         lead > 0 && self.counts.stable.passed < (lead + LUCKY_PASSES) * PASSES_PER_MISS
     }
 
     /// Whether these tries are too few to clear a candidate, even if it has missed none.
-    pub(crate) fn are_few(&self) -> bool {
+    pub fn are_few(&self) -> bool {
         self.counts.stable.tries < LUCKY_PASSES * PASSES_PER_MISS
     }
 
     /// The counts, if the candidate misses significantly more of these tries.
-    pub(crate) fn excess(&self, kind: ExcessKind) -> Option<ExcessMisses> {
+    pub fn excess(&self, kind: ExcessKind) -> Option<ExcessMisses> {
         let is_significant = if kind == ExcessKind::FirstTries {
             self.differences.chance_if_equal() <= RISK_OF_EXCESS
         } else {

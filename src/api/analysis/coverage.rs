@@ -4,7 +4,7 @@ use super::conversation::{ChatProtocol, ConversationQuery};
 use super::{Metric, MetricQuery};
 
 /// One line for people. `None`: the metrics cover both the answers and the live traffic.
-pub(crate) fn not_checked(metrics: &[Metric]) -> Option<String> {
+pub fn not_checked(metrics: &[Metric]) -> Option<String> {
     let any = |test: fn(&Metric) -> bool| metrics.iter().filter(|metric| !metric.is_dry_run).any(test);
     let answers = if any(|it| matches!(it.query, MetricQuery::ArenaEval { .. }) || it.query.is_pairwise()) {
         None

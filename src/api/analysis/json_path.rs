@@ -14,17 +14,17 @@ const MAX_PATHS: usize = 32 << 20;
 const MALFORMED: &str = "must be a path such as {.data.score}";
 
 /// Refuses a path that is invalid for any document.
-pub(crate) fn check(path: &str) -> Result<(), String> {
+pub fn check(path: &str) -> Result<(), String> {
     select(&Value::Null, path).map(drop)
 }
 
 /// Whether a path starts with a filter.
-pub(crate) fn filters_root(path: &str) -> bool {
+pub fn filters_root(path: &str) -> bool {
     path.trim_start_matches(['{', '$', '@', '.', ' ']).starts_with("[?")
 }
 
 /// The number or numeric string that `path` selects, as text.
-pub(crate) fn select_number(document: &Value, path: &str) -> Result<String, String> {
+pub fn select_number(document: &Value, path: &str) -> Result<String, String> {
     let found = select(document, path)?;
     match found[..] {
         [Value::Number(number)] => Ok(number.to_string()),
@@ -36,7 +36,7 @@ pub(crate) fn select_number(document: &Value, path: &str) -> Result<String, Stri
 }
 
 /// The values that `path` selects.
-pub(crate) fn select<'a>(document: &'a Value, path: &str) -> Result<Vec<&'a Value>, String> {
+pub fn select<'a>(document: &'a Value, path: &str) -> Result<Vec<&'a Value>, String> {
     if length_of_paths(document, 0) > MAX_PATHS {
         return Err("the response is too large for jsonPath".to_owned());
     }

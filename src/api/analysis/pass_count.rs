@@ -5,24 +5,24 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct PassCount {
-    pub(crate) passed: u32,
-    pub(crate) tries: u32,
+pub struct PassCount {
+    pub passed: u32,
+    pub tries: u32,
 }
 
 impl PassCount {
-    pub(crate) fn add(&mut self, has_passed: bool) {
+    pub fn add(&mut self, has_passed: bool) {
         self.passed += u32::from(has_passed);
         self.tries += 1;
     }
 
-    pub(crate) fn missed(self) -> u32 {
+    pub fn missed(self) -> u32 {
         self.tries.saturating_sub(self.passed)
     }
 
     /// The chance of at least this share of all misses, if the `other` version is equal. This is
     /// Fisher's exact test.
-    pub(crate) fn chance_beside(self, other: Self) -> f64 {
+    pub fn chance_beside(self, other: Self) -> f64 {
         let missed = self.missed() + other.missed();
         let all = ln_choices(self.tries + other.tries, missed);
         let chance = |own: u32| (ln_choices(self.tries, own) + ln_choices(other.tries, missed - own) - all).exp();

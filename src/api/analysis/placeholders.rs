@@ -6,30 +6,30 @@ use crate::ids::AgentKey;
 use crate::text::{one_line, shorten};
 
 /// The maximum length of a text with its arguments. Each placeholder can repeat a long value.
-pub(crate) const MAX_FILLED: usize = 64 * 1024;
+pub const MAX_FILLED: usize = 64 * 1024;
 
 /// How much of an invalid placeholder a message quotes.
 const MAX_QUOTED: usize = 60;
 
 /// The arguments that have a value although neither the template nor the step sets one.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct BuiltInArguments<'a> {
-    pub(crate) agent: Option<&'a AgentKey>,
+pub struct BuiltInArguments<'a> {
+    pub agent: Option<&'a AgentKey>,
     /// The pack version of the candidate.
-    pub(crate) candidate_version: Option<&'a str>,
+    pub candidate_version: Option<&'a str>,
     /// The pack version of stable.
-    pub(crate) stable_version: Option<&'a str>,
+    pub stable_version: Option<&'a str>,
 }
 
 impl<'a> BuiltInArguments<'a> {
-    pub(crate) const NAMES: [&'static str; 4] = ["agent", "namespace", "candidateVersion", "stableVersion"];
+    pub const NAMES: [&'static str; 4] = ["agent", "namespace", "candidateVersion", "stableVersion"];
 
     /// The arguments for checks of manifests. Only a rollout knows the versions.
-    pub(crate) fn with_any_versions(agent: &'a AgentKey) -> Self {
+    pub fn with_any_versions(agent: &'a AgentKey) -> Self {
         Self { agent: Some(agent), candidate_version: Some("2.0.0"), stable_version: Some("1.0.0") }
     }
 
-    pub(crate) fn get(&self, name: &str) -> Option<&'a str> {
+    pub fn get(&self, name: &str) -> Option<&'a str> {
         let values = [
             self.agent.map(|agent| agent.name.as_str()),
             self.agent.map(|agent| agent.namespace.as_str()),
@@ -41,18 +41,18 @@ impl<'a> BuiltInArguments<'a> {
 }
 
 /// The names of the arguments that `text` uses.
-pub(crate) fn argument_names(text: &str) -> impl Iterator<Item = &str> {
+pub fn argument_names(text: &str) -> impl Iterator<Item = &str> {
     iter::successors(split(text), |(_, _, rest)| split(rest)).map(|(_, name, _)| name)
 }
 
 /// The name of the argument, if `text` is one placeholder and nothing else.
-pub(crate) fn only_argument(text: &str) -> Option<&str> {
+pub fn only_argument(text: &str) -> Option<&str> {
     if let ("", name, "") = split(text)? { Some(name) } else { None }
 }
 
 /// Replaces all placeholders, but none within a value. `None` if an argument has no value, or if
 /// the values make the text longer than [`MAX_FILLED`].
-pub(crate) fn fill<'a>(text: &str, value_of: impl Fn(&str) -> Option<&'a str>) -> Option<String> {
+pub fn fill<'a>(text: &str, value_of: impl Fn(&str) -> Option<&'a str>) -> Option<String> {
     let (mut filled, mut rest) = (String::new(), text);
     while let Some((before, name, after)) = split(rest) {
         filled.extend([before, value_of(name)?]);
@@ -65,7 +65,7 @@ pub(crate) fn fill<'a>(text: &str, value_of: impl Fn(&str) -> Option<&'a str>) -
 }
 
 /// Replaces the placeholders whose arguments have a value, and keeps the others.
-pub(crate) fn fill_known<'a>(text: &str, value_of: impl Fn(&str) -> Option<&'a str>) -> String {
+pub fn fill_known<'a>(text: &str, value_of: impl Fn(&str) -> Option<&'a str>) -> String {
     let (mut filled, mut rest) = (String::new(), text);
     while let Some((before, name, after)) = split(rest) {
         filled.extend([before, value_of(name).unwrap_or(&rest[before.len()..rest.len() - after.len()])]);
@@ -75,13 +75,13 @@ pub(crate) fn fill_known<'a>(text: &str, value_of: impl Fn(&str) -> Option<&'a s
 }
 
 /// Replaces each placeholder by a value that is harmless in a query and in a header.
-pub(crate) fn fill_with_any(text: &str) -> Option<String> {
+pub fn fill_with_any(text: &str) -> Option<String> {
     fill(text, |_| Some("1"))
 }
 
 /// Refuses a filled text that still has a placeholder. A server would take it literally, and a
 /// query that selects nothing can look like one that finds no errors.
-pub(crate) fn check_filled(text: &str) -> Result<(), String> {
+pub fn check_filled(text: &str) -> Result<(), String> {
     let Some(start) = text.find("{{") else { return Ok(()) };
     // Without an end, the rest of the text is not quoted: it can have a password.
     let end = text[start..].find("}}").map_or(start, |length| start + length) + "}}".len();

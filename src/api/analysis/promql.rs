@@ -33,30 +33,30 @@ enum Backticks {
 
 /// A selector such as `requests_total{status="error"}`.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct SeriesSelector<'a> {
+pub struct SeriesSelector<'a> {
     /// Empty if the selector has only labels.
-    pub(crate) series: &'a str,
-    pub(crate) matchers: Vec<LabelMatcher<'a>>,
+    pub series: &'a str,
+    pub matchers: Vec<LabelMatcher<'a>>,
 }
 
 /// A condition such as `status="error"`.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct LabelMatcher<'a> {
-    pub(crate) label: &'a str,
+pub struct LabelMatcher<'a> {
+    pub label: &'a str,
     /// `=`, `!=`, `=~` or `!~`.
-    pub(crate) operator: &'static str,
-    pub(crate) value: &'a str,
+    pub operator: &'static str,
+    pub value: &'a str,
 }
 
 impl<'a> SeriesSelector<'a> {
     /// The labels with the values or patterns that they must have.
-    pub(crate) fn wanted(&self) -> impl Iterator<Item = (&'a str, &'a str)> {
+    pub fn wanted(&self) -> impl Iterator<Item = (&'a str, &'a str)> {
         let wanted = self.matchers.iter().filter(|matcher| matcher.operator.starts_with('='));
         wanted.map(|matcher| (matcher.label, matcher.value))
     }
 
     /// The only value that one of these labels may have.
-    pub(crate) fn value_of(&self, labels: &[&str]) -> Option<&'a str> {
+    pub fn value_of(&self, labels: &[&str]) -> Option<&'a str> {
         let is_name = |value: &str| value.chars().all(|c| c.is_ascii_alphanumeric() || c == '-');
         let is_exact = |matcher: &&LabelMatcher<'_>| match matcher.operator {
             "=" => true,
@@ -68,12 +68,12 @@ impl<'a> SeriesSelector<'a> {
 }
 
 /// Refuses a query that no server can parse.
-pub(crate) fn check(query: &str) -> Result<(), String> {
+pub fn check(query: &str) -> Result<(), String> {
     read(query).map(drop)
 }
 
 /// Whether the result is a range of samples for each series, as that of `requests_total[5m]`.
-pub(crate) fn returns_range(query: &str) -> bool {
+pub fn returns_range(query: &str) -> bool {
     let mut depth = 0;
     let mut outer = read(query).unwrap_or_default();
     outer.retain(|lexeme| {
@@ -86,7 +86,7 @@ pub(crate) fn returns_range(query: &str) -> bool {
 }
 
 /// The selectors of a query. Without labels, only a name with `_` counts: others can be keywords.
-pub(crate) fn selectors(query: &str) -> Vec<SeriesSelector<'_>> {
+pub fn selectors(query: &str) -> Vec<SeriesSelector<'_>> {
     let lexemes = read(query).unwrap_or_default();
     let (mut found, mut rest) = (Vec::new(), lexemes.as_slice());
     loop {

@@ -6,7 +6,7 @@ use crate::api::analysis::{json_path, promql};
 
 /// What a text of a provider is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ProviderText {
+pub enum ProviderText {
     Url,
     Query,
     HeaderValue,
@@ -19,7 +19,7 @@ pub(crate) enum ProviderText {
 
 impl ProviderText {
     /// Refuses a text, with its arguments, that no measurement can use.
-    pub(crate) fn check(self, text: &str) -> Result<(), String> {
+    pub fn check(self, text: &str) -> Result<(), String> {
         match self {
             Self::Url => parse_url(text).map(drop),
             Self::Query => promql::check(text).map_err(|why| format!("invalid query: {why}")),
@@ -33,12 +33,12 @@ impl ProviderText {
 }
 
 /// Whether a name is a token of RFC 9110.
-pub(crate) fn is_header_name(name: &str) -> bool {
+pub fn is_header_name(name: &str) -> bool {
     !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || "!#$%&'*+-.^_`|~".contains(c))
 }
 
 /// Parses the URL of a server. The error does not quote it, because it can have a password.
-pub(crate) fn parse_url(text: &str) -> Result<Url, String> {
+pub fn parse_url(text: &str) -> Result<Url, String> {
     match Url::parse(text) {
         Ok(url) if matches!(url.scheme(), "http" | "https") => Ok(url),
         Err(error) if text.contains("://") => Err(format!("invalid URL: {error}")),
@@ -52,7 +52,7 @@ const SECRET_NAMES: [&str; 11] =
 
 /// A URL without user and password, and with `***` for the parameters that may be secret. `None`:
 /// the URL is invalid, and any part of it could be the password.
-pub(crate) fn without_secrets(url: &str) -> Option<String> {
+pub fn without_secrets(url: &str) -> Option<String> {
     // Clients ignore control characters, and do not send what follows a `#`.
     let url: String = url.chars().filter(|c| !c.is_control()).collect();
     let (scheme, rest) = url.trim().split('#').next()?.split_once(':')?;

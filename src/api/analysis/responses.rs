@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::confirm::CaseTries;
 
 /// So many cases must show a lost part, or share a text.
-pub(crate) const MIN_CASES: usize = 3;
+pub const MIN_CASES: usize = 3;
 
 /// How many cases and parts the state remembers of the last good release.
 const MAX_REMEMBERED_CASES: usize = 100;
@@ -19,7 +19,7 @@ const MAX_REMEMBERED_PARTS: usize = 400;
 /// The loss of an earlier kind explains that of a later one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) enum PartKind {
+pub enum PartKind {
     Tool,
     /// Such as `<sources>...</sources>`.
     Block,
@@ -35,19 +35,19 @@ pub(crate) enum PartKind {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct ResponsePart {
-    pub(crate) kind: PartKind,
+pub struct ResponsePart {
+    pub kind: PartKind,
     #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub(crate) name: String,
+    pub name: String,
 }
 
 impl ResponsePart {
-    pub(crate) fn new(kind: PartKind, name: &str) -> Self {
+    pub fn new(kind: PartKind, name: &str) -> Self {
         Self { kind, name: name.to_owned() }
     }
 
     /// Whether its loss fails a release. Harmless changes of a model add and remove the others.
-    pub(crate) fn is_guarded(&self) -> bool {
+    pub fn is_guarded(&self) -> bool {
         match self.kind {
             PartKind::Tool | PartKind::Block | PartKind::Fence | PartKind::Json | PartKind::List => true,
             PartKind::Field | PartKind::Event | PartKind::Markdown => false,
@@ -74,34 +74,34 @@ impl fmt::Display for ResponsePart {
 /// What the responses of one version carry in one conversation.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub(crate) struct ResponseTraits {
+pub struct ResponseTraits {
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    pub(crate) parts: BTreeSet<ResponsePart>,
+    pub parts: BTreeSet<ResponsePart>,
     /// The tools that have not run, because they wait for approval.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    pub(crate) awaited: BTreeSet<String>,
+    pub awaited: BTreeSet<String>,
     /// Whether the model has reached its limit of tokens.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) is_cut_off: bool,
+    pub is_cut_off: bool,
     /// Whether the version gives the same text in several other cases.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) has_stock_text: bool,
-    pub(crate) characters: u32,
-    pub(crate) milliseconds: u32,
+    pub has_stock_text: bool,
+    pub characters: u32,
+    pub milliseconds: u32,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) tokens: Option<u32>,
+    pub tokens: Option<u32>,
     /// The length of each list, by its name.
     #[serde(skip)]
-    pub(crate) items: BTreeMap<String, u32>,
+    pub items: BTreeMap<String, u32>,
 }
 
 impl ResponseTraits {
-    pub(crate) fn has_run(&self, tool: &str) -> bool {
+    pub fn has_run(&self, tool: &str) -> bool {
         self.parts.contains(&ResponsePart::new(PartKind::Tool, tool)) && !self.awaited.contains(tool)
     }
 
     /// Adds what a further turn carries.
-    pub(crate) fn extend(&mut self, other: &Self) {
+    pub fn extend(&mut self, other: &Self) {
         self.parts.extend(other.parts.iter().cloned());
         self.awaited.extend(other.awaited.iter().cloned());
         self.is_cut_off |= other.is_cut_off;
@@ -114,15 +114,15 @@ impl ResponseTraits {
 
 /// In place, what the last good release has responded, by the ID of the case.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct RememberedResponses(BTreeMap<String, ResponseTraits>);
+pub struct RememberedResponses(BTreeMap<String, ResponseTraits>);
 
 impl RememberedResponses {
-    pub(crate) fn of_case(&self, id: &str) -> Option<&ResponseTraits> {
+    pub fn of_case(&self, id: &str) -> Option<&ResponseTraits> {
         self.0.get(id)
     }
 
     /// Adds a case if there is room for it, and it is new.
-    pub(crate) fn add(&mut self, id: &str, traits: &ResponseTraits) {
+    pub fn add(&mut self, id: &str, traits: &ResponseTraits) {
         let parts = BTreeSet::from_iter(traits.parts.iter().filter(|part| part.is_guarded()).cloned());
         let used: usize = self.0.values().map(|known| known.parts.len()).sum();
         if self.0.len() < MAX_REMEMBERED_CASES && used + parts.len() <= MAX_REMEMBERED_PARTS {
@@ -131,7 +131,7 @@ impl RememberedResponses {
     }
 
     /// Prefers the cases of `newer`. A check outside a rollout does not run all cases.
-    pub(crate) fn update(&mut self, newer: &Self) {
+    pub fn update(&mut self, newer: &Self) {
         let older = std::mem::replace(self, newer.clone());
         for (id, traits) in &older.0 {
             self.add(id, traits);
@@ -142,7 +142,7 @@ impl RememberedResponses {
 /// Something that stable has, and the candidate lacks. An earlier variant explains a later one.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(tag = "kind", content = "of", rename_all = "camelCase")]
-pub(crate) enum Loss {
+pub enum Loss {
     /// The candidate runs this tool without approval.
     Approval(String),
     /// The candidate gives one text to most messages.
@@ -164,25 +164,25 @@ impl fmt::Display for Loss {
 
 /// The loss that fails a metric.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ConfirmedLoss {
+pub struct ConfirmedLoss {
     #[serde(flatten)]
-    pub(crate) loss: Loss,
+    pub loss: Loss,
     /// The tries of all cases. One without the loss counts as passed.
     #[serde(flatten)]
-    pub(crate) tries: CaseTries,
+    pub tries: CaseTries,
     /// The name of a case that shows it.
-    pub(crate) example: String,
+    pub example: String,
     /// The other losses that the tries suggest. A waiver covers them too.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) others: Vec<Loss>,
+    pub others: Vec<Loss>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) clue: Option<LossClue>,
+    pub clue: Option<LossClue>,
 }
 
 /// What else the answers without a part have in common. It fails nothing, but points at the cause.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) enum LossClue {
+pub enum LossClue {
     OneText,
     /// Many frameworks do not pass on why the model has stopped.
     UnfinishedText,

@@ -19,39 +19,39 @@ use crate::object::{Object, non_null};
 
 /// A read-only view of a RolloutAnalysis.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct RolloutAnalysis {
+pub struct RolloutAnalysis {
     /// `spec.args`: the arguments and their default values.
-    pub(crate) arguments: BTreeMap<String, Option<String>>,
+    pub arguments: BTreeMap<String, Option<String>>,
     /// `spec.metrics`, at least one.
-    pub(crate) metrics: Vec<Metric>,
+    pub metrics: Vec<Metric>,
 }
 
 /// An entry of `spec.metrics`.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Metric {
+pub struct Metric {
     /// Its name.
-    pub(crate) name: String,
+    pub name: String,
     /// The time between two measurements.
-    pub(crate) interval: SignedDuration,
+    pub interval: SignedDuration,
     /// The time before the first measurement.
-    pub(crate) initial_delay: SignedDuration,
+    pub initial_delay: SignedDuration,
     /// Whether the metric is only reported, and never decides.
-    pub(crate) is_dry_run: bool,
+    pub is_dry_run: bool,
     /// The number of measurements. In the background: how many of the last ones count.
-    pub(crate) count: u32,
+    pub count: u32,
     /// How many of them may fail.
-    pub(crate) failure_limit: u32,
+    pub failure_limit: u32,
     /// What each measurement has to meet.
-    pub(crate) condition: SuccessCondition,
+    pub condition: SuccessCondition,
     /// Where the value comes from.
-    pub(crate) query: MetricQuery,
+    pub query: MetricQuery,
     /// If set, the samples decide. `count` is then 1, and `failure_limit` is 0.
-    pub(crate) verdict: Option<VerdictRule>,
+    pub verdict: Option<VerdictRule>,
 }
 
 /// Why the arguments do not fit a template.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum ArgumentError {
+pub enum ArgumentError {
     #[error("unknown argument {0:?}")]
     Unknown(String),
     #[error("missing argument {0:?}; set it in `args` of the step")]
@@ -82,11 +82,11 @@ impl RolloutAnalysis {
     ///
     /// # Errors
     /// All invalid fields.
-    pub(crate) fn read(object: &Object) -> Result<Self, Vec<FieldError>> {
+    pub fn read(object: &Object) -> Result<Self, Vec<FieldError>> {
         Self::read_with_hints(object).map_err(|invalid| invalid.errors)
     }
 
-    pub(crate) fn read_with_hints(object: &Object) -> Result<Self, InvalidFields> {
+    pub fn read_with_hints(object: &Object) -> Result<Self, InvalidFields> {
         let mut reader = SpecReader::default();
         let spec = object.at("/spec").unwrap_or(&Value::Null);
         let arguments = reader.arguments("spec.args", non_null(spec, "/args"));
@@ -122,7 +122,7 @@ impl RolloutAnalysis {
 
     /// The metrics with their arguments in the place of `{{args.<name>}}`.
     /// The step overrides the template, and both override `built_in`.
-    pub(crate) fn resolved_metrics(
+    pub fn resolved_metrics(
         &self,
         of_step: &BTreeMap<String, String>,
         built_in: BuiltInArguments<'_>,
@@ -146,7 +146,7 @@ impl RolloutAnalysis {
 }
 
 /// Checks that the state of a rollout can hold these metrics of a background analysis.
-pub(crate) fn check_background(metrics: &[Metric]) -> Result<(), String> {
+pub fn check_background(metrics: &[Metric]) -> Result<(), String> {
     if metrics.len() > MAX_IN_BACKGROUND {
         return Err(format!("a background analysis can have at most {MAX_IN_BACKGROUND} metrics"));
     }
@@ -180,17 +180,17 @@ impl Metric {
     }
 
     /// `verdict.compareWithStable`.
-    pub(crate) fn comparison(&self) -> Option<&StableComparison> {
+    pub fn comparison(&self) -> Option<&StableComparison> {
         self.verdict.as_ref()?.comparison.as_ref()
     }
 
     /// What measures stable, if the metric compares live traffic.
-    pub(crate) fn query_of_stable(&self) -> Option<&MetricQuery> {
+    pub fn query_of_stable(&self) -> Option<&MetricQuery> {
         self.comparison()?.live_query.as_ref()
     }
 
     /// Adapts it to the `mode`. Of a version that runs alone, each case decides for itself.
-    pub(crate) fn adapt_to(&mut self, mode: RolloutMode) -> Result<(), &'static str> {
+    pub fn adapt_to(&mut self, mode: RolloutMode) -> Result<(), &'static str> {
         if mode.runs_pods() {
             return Ok(());
         }
@@ -207,12 +207,12 @@ impl Metric {
     }
 
     /// What the candidate has to meet, for people.
-    pub(crate) fn requirement(&self) -> SuccessCondition {
+    pub fn requirement(&self) -> SuccessCondition {
         self.verdict.as_ref().map_or_else(|| self.condition.clone(), |rule| rule.requirement(&self.condition))
     }
 
     /// The time from the start of an analysis to the last measurement.
-    pub(crate) fn duration(&self) -> SignedDuration {
+    pub fn duration(&self) -> SignedDuration {
         let intervals = i32::try_from(self.count.saturating_sub(1)).unwrap_or(i32::MAX);
         self.interval.saturating_mul(intervals).saturating_add(self.initial_delay)
     }

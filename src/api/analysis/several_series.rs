@@ -7,11 +7,11 @@ const AFTER: &str = " series, and only the first counts";
 
 /// The number of series that a query has returned. Measurements have it as one of their warnings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct SeveralSeries(pub(crate) u32);
+pub struct SeveralSeries(pub u32);
 
 impl SeveralSeries {
     /// Reads a warning of a measurement. `None` if it is about something else.
-    pub(crate) fn read(warning: &str) -> Option<Self> {
+    pub fn read(warning: &str) -> Option<Self> {
         warning.strip_prefix(BEFORE)?.strip_suffix(AFTER)?.parse().ok().map(Self)
     }
 }

@@ -87,12 +87,12 @@ impl SuccessCondition {
     }
 
     /// The same condition, with another text for people.
-    pub(crate) fn written_as(&self, text: String) -> Self {
+    pub fn written_as(&self, text: String) -> Self {
         Self { text, ..*self }
     }
 
     /// Whether greater values are better. `None` for `==` and `!=`.
-    pub(crate) fn is_lower_limit(&self) -> Option<bool> {
+    pub fn is_lower_limit(&self) -> Option<bool> {
         match self.operator {
             Operator::AtLeast | Operator::Above => Some(true),
             Operator::AtMost | Operator::Below => Some(false),

@@ -32,25 +32,25 @@ const TRANSIENT: [&str; 16] = [
 const MAX_REASON_CHARS: usize = 64;
 
 /// The objects that make a version.
-pub(crate) struct VersionParts {
-    pub(crate) deployment: ObjectKey,
-    pub(crate) config_maps: BTreeSet<ObjectKey>,
+pub struct VersionParts {
+    pub deployment: ObjectKey,
+    pub config_maps: BTreeSet<ObjectKey>,
     /// Whether one of them is a hook, which Helm applies long before the Deployment.
-    pub(crate) has_hook: bool,
+    pub has_hook: bool,
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct ToolActivity {
-    pub(crate) phase: ToolPhase,
+pub struct ToolActivity {
+    pub phase: ToolPhase,
     /// What its last attempt may not have applied.
-    pub(crate) missing: Option<MissingPart>,
+    pub missing: Option<MissingPart>,
     /// Whether it knows of a newer release than that of its last attempt.
-    pub(crate) has_newer_release: bool,
-    pub(crate) error: Option<ToolError>,
+    pub has_newer_release: bool,
+    pub error: Option<ToolError>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum ToolPhase {
+pub enum ToolPhase {
     /// It would start a new release at once.
     #[default]
     Idle,
@@ -60,21 +60,21 @@ pub(crate) enum ToolPhase {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum MissingPart {
+pub enum MissingPart {
     Deployment,
     ConfigMap,
 }
 
 /// Why a tool does not deploy. It lacks the tool's message, which can quote secret values.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ToolError {
-    pub(crate) reason: String,
-    pub(crate) state: ProblemState,
-    pub(crate) scope: ErrorScope,
+pub struct ToolError {
+    pub reason: String,
+    pub state: ProblemState,
+    pub scope: ErrorScope,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum ProblemState {
+pub enum ProblemState {
     /// The tool waits as it was told to, for example for a manual sync or a dependency.
     Paused,
     /// It tries again, and may succeed.
@@ -85,7 +85,7 @@ pub(crate) enum ProblemState {
 
 /// Which commit an error is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ErrorScope {
+pub enum ErrorScope {
     /// The attempted one.
     Attempt,
     /// The attempted one, which is applied, but has failed a hook, a test or a health check.
@@ -125,7 +125,7 @@ pub(super) fn message_of(condition: &Value) -> &str {
 }
 
 impl ToolStatus<'_> {
-    pub(crate) fn activity(self, parts: &VersionParts) -> ToolActivity {
+    pub fn activity(self, parts: &VersionParts) -> ToolActivity {
         if self.0.is_of(&application_kind()) {
             argo_cd::activity(self, parts)
         } else if self.is_helm_release() {

@@ -12,9 +12,9 @@ const OPERATION: &str = "/status/operationState";
 pub(super) const RESULTS: &str = "/status/operationState/syncResult/resources";
 
 /// A value in an Application that replaces the one in git, as Image Updater writes it.
-pub(crate) struct ParameterOverride {
-    pub(crate) name: String,
-    pub(crate) value: String,
+pub struct ParameterOverride {
+    pub name: String,
+    pub value: String,
 }
 
 pub(super) fn activity(application: ToolStatus<'_>, parts: &VersionParts) -> ToolActivity {
@@ -150,12 +150,12 @@ fn names(entry: &Value, key: &ObjectKey) -> bool {
 
 impl ToolStatus<'_> {
     /// Whether it is an Application that has this object.
-    pub(crate) fn manages(self, key: &ObjectKey) -> bool {
+    pub fn manages(self, key: &ObjectKey) -> bool {
         self.resource(key).is_some()
     }
 
     /// Whether it may deploy each commit of a `branch` by itself.
-    pub(crate) fn may_follow(self, branch: &str) -> bool {
+    pub fn may_follow(self, branch: &str) -> bool {
         if self.sources().next().is_none() {
             // Flux names its branch or tag only in a revision, and not in that of a chart.
             let reference = self.0.text("/status/lastAttemptedRevision").and_then(|text| text.split_once("sha1:"));
@@ -168,7 +168,7 @@ impl ToolStatus<'_> {
         self.is_automated() && targets.any(|target| ["", "HEAD", branch].contains(&target))
     }
 
-    pub(crate) fn overrides(self) -> Vec<ParameterOverride> {
+    pub fn overrides(self) -> Vec<ParameterOverride> {
         let mut overrides = Vec::new();
         for source in self.sources() {
             for parameter in source["helm"]["parameters"].as_array().into_iter().flatten() {

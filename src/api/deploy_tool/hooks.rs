@@ -17,30 +17,30 @@ const DEFAULT_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
 const TIMEOUT_MARGIN: SignedDuration = SignedDuration::from_mins(10);
 
 /// Whether a `pod` runs `serin wait AGENT --in-cluster` for the live release, also in a shell.
-pub(crate) fn asks_for_verdict(pod: &Object, agent: &str) -> bool {
+pub fn asks_for_verdict(pod: &Object, agent: &str) -> bool {
     let texts = pod.texts("/spec/containers/*/command").chain(pod.texts("/spec/containers/*/args"));
     let words = Vec::from_iter(texts.flat_map(|text| text.split([' ', '\n', '/', '=', '"'])));
     ["wait", agent, "--in-cluster"].iter().all(|word| words.contains(word)) && !words.contains(&"--commit")
 }
 
 /// What the cluster shows about the way in which a tool waits for the verdict on one agent.
-pub(crate) struct VerdictSetup<'a> {
-    pub(crate) release: Option<ToolStatus<'a>>,
+pub struct VerdictSetup<'a> {
+    pub release: Option<ToolStatus<'a>>,
     /// Those for which [`asks_for_verdict`] holds.
-    pub(crate) pods: &'a [Arc<Object>],
-    pub(crate) services: &'a [Arc<Object>],
-    pub(crate) budgets: &'a [Arc<Object>],
+    pub pods: &'a [Arc<Object>],
+    pub services: &'a [Arc<Object>],
+    pub budgets: &'a [Arc<Object>],
     /// The timed pauses of a rollout.
-    pub(crate) pauses: &'a [SignedDuration],
+    pub pauses: &'a [SignedDuration],
 }
 
-pub(crate) struct HarmfulSetting {
-    pub(crate) message: String,
-    pub(crate) hint: &'static str,
+pub struct HarmfulSetting {
+    pub message: String,
+    pub hint: &'static str,
 }
 
 impl VerdictSetup<'_> {
-    pub(crate) fn harmful_settings(&self) -> Vec<HarmfulSetting> {
+    pub fn harmful_settings(&self) -> Vec<HarmfulSetting> {
         let found = [
             self.open_pod(),
             self.counted_pod(),

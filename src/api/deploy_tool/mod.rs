@@ -20,16 +20,16 @@ use crate::api::names::AGENT_LABEL;
 use crate::api::other_tools::HookTime;
 use crate::object::{Kind, Object, ObjectKey};
 
-pub(crate) use activity::{ErrorScope, MissingPart, ProblemState, ToolActivity, ToolError, ToolPhase, VersionParts};
-pub(crate) use argo_cd::ParameterOverride;
-pub(crate) use hooks::{VerdictSetup, asks_for_verdict};
-pub(crate) use paths::local_paths;
-pub(crate) use status::{ToolRevision, ToolStatus};
+pub use activity::{ErrorScope, MissingPart, ProblemState, ToolActivity, ToolError, ToolPhase, VersionParts};
+pub use argo_cd::ParameterOverride;
+pub use hooks::{VerdictSetup, asks_for_verdict};
+pub use paths::local_paths;
+pub use status::{ToolRevision, ToolStatus};
 
-pub(crate) const TRACKING_ID: &str = "argocd.argoproj.io/tracking-id";
+pub const TRACKING_ID: &str = "argocd.argoproj.io/tracking-id";
 
 /// The label by which Argo CD tracks if its Helm chart has installed it.
-pub(crate) const ARGO_LABEL: &str = "argocd.argoproj.io/instance";
+pub const ARGO_LABEL: &str = "argocd.argoproj.io/instance";
 
 /// Where Argo CD runs by default, and on OpenShift. Its marks name only other namespaces.
 const ARGO_NAMESPACES: [&str; 2] = ["argocd", "openshift-gitops"];
@@ -38,7 +38,7 @@ const ARGO_NAMESPACES: [&str; 2] = ["argocd", "openshift-gitops"];
 const ARGO_MANAGERS: [&str; 2] = ["argocd-controller", "argocd-application-controller"];
 
 #[derive(PartialEq, Eq)]
-pub(crate) enum DeployTool {
+pub enum DeployTool {
     /// With its Kustomization or HelmRelease.
     Flux(ObjectKey),
     /// With its Application, as `NAME` or `NAMESPACE_NAME`.
@@ -47,7 +47,7 @@ pub(crate) enum DeployTool {
 }
 
 impl DeployTool {
-    pub(crate) fn of(object: &Object) -> Option<Self> {
+    pub fn of(object: &Object) -> Option<Self> {
         let flux = |group: &str, version: &str, kind: &str| {
             let [name, namespace] =
                 ["name", "namespace"].map(|field| object.label(&format!("{group}.toolkit.fluxcd.io/{field}")));
@@ -70,18 +70,18 @@ impl DeployTool {
         Self::of(object).or_else(|| Self::argo_cd(object.label(AGENT_LABEL)?))
     }
 
-    pub(crate) fn may_be_argo_cd(object: &Object) -> bool {
+    pub fn may_be_argo_cd(object: &Object) -> bool {
         matches!(Self::presumed(object), Some(Self::ArgoCd(_)))
     }
 
     /// Whether there is evidence that Argo CD applies an `object`.
-    pub(crate) fn is_argo_cd(object: &Object) -> bool {
+    pub fn is_argo_cd(object: &Object) -> bool {
         let has_manager = object.texts("/metadata/managedFields/*/manager").any(|name| ARGO_MANAGERS.contains(&name));
         Self::may_be_argo_cd(object) && (has_manager || Self::of(object).is_some())
     }
 
     /// Whether the tool of a `deployment` is known not to apply a `config_map`.
-    pub(crate) fn has_other_tool(config_map: &Object, deployment: &Object) -> bool {
+    pub fn has_other_tool(config_map: &Object, deployment: &Object) -> bool {
         let own = Self::of(deployment);
         match Self::of(config_map) {
             // Flux and Argo CD can take over a Helm release.
@@ -93,11 +93,11 @@ impl DeployTool {
     }
 
     /// The keys that the release of an `object` may have, if Argo CD may also run in `namespaces`.
-    pub(crate) fn release_keys(object: &Object, namespaces: &[String]) -> Vec<ObjectKey> {
+    pub fn release_keys(object: &Object, namespaces: &[String]) -> Vec<ObjectKey> {
         Self::presumed(object).map(|tool| tool.keys_in(namespaces)).unwrap_or_default()
     }
 
-    pub(crate) fn name(&self) -> &'static str {
+    pub fn name(&self) -> &'static str {
         match self {
             Self::Flux(_) => "Flux",
             Self::ArgoCd(_) => "Argo CD",
@@ -106,7 +106,7 @@ impl DeployTool {
     }
 
     /// The objects that may say what it has applied.
-    pub(crate) fn into_keys(self) -> Vec<ObjectKey> {
+    pub fn into_keys(self) -> Vec<ObjectKey> {
         self.keys_in(&[])
     }
 
@@ -124,6 +124,6 @@ impl DeployTool {
     }
 }
 
-pub(crate) fn application_kind() -> Kind {
+pub fn application_kind() -> Kind {
     Kind::from_api_version("argoproj.io/v1alpha1", "Application")
 }

@@ -6,7 +6,7 @@ use super::ToolStatus;
 use crate::object::{items, short_hash};
 
 impl ToolStatus<'_> {
-    pub(crate) fn source_paths(self) -> Vec<String> {
+    pub fn source_paths(self) -> Vec<String> {
         let spec = self.0.spec();
         let mut paths = local_paths(spec);
         paths.extend(spec["path"].as_str().map(str::to_owned));
@@ -14,7 +14,7 @@ impl ToolStatus<'_> {
     }
 
     /// Changes with the values, parameters and patches that the release itself has.
-    pub(crate) fn spec_digest(self) -> String {
+    pub fn spec_digest(self) -> String {
         let mut spec = self.0.spec().clone();
         spec.sort_all_objects();
         short_hash(spec.to_string().as_bytes())
@@ -22,7 +22,7 @@ impl ToolStatus<'_> {
 }
 
 /// The charts and values files in the `spec` of an Application or a HelmRelease.
-pub(crate) fn local_paths(spec: &Value) -> Vec<String> {
+pub fn local_paths(spec: &Value) -> Vec<String> {
     let chart = &spec["chart"]["spec"];
     let mut paths = Vec::new();
     if chart["sourceRef"]["kind"] == "GitRepository" {

@@ -2,17 +2,17 @@
 
 use super::{ErrorScope, ToolError, ToolPhase, ToolRevision, ToolStatus, VersionParts};
 
-pub(crate) struct ToolPosition {
+pub struct ToolPosition {
     /// The revisions that it has begun to apply.
-    pub(crate) revisions: Vec<ToolRevision>,
+    pub revisions: Vec<ToolRevision>,
     /// Whether the cluster has all of them.
-    pub(crate) is_complete: bool,
+    pub is_complete: bool,
     /// What keeps it from applying them, or a later revision.
-    pub(crate) error: Option<ToolError>,
+    pub error: Option<ToolError>,
 }
 
 impl ToolStatus<'_> {
-    pub(crate) fn position(self, parts: &VersionParts) -> ToolPosition {
+    pub fn position(self, parts: &VersionParts) -> ToolPosition {
         let activity = self.activity(parts);
         let is_applying = activity.phase == ToolPhase::Applying;
         // Argo CD keeps a failed sync in its status if a later commit needs no sync.
@@ -27,12 +27,12 @@ impl ToolStatus<'_> {
     }
 
     /// Whether it applies a new revision without a request.
-    pub(crate) fn syncs_itself(self) -> bool {
+    pub fn syncs_itself(self) -> bool {
         if self.0.is_of(&super::application_kind()) { self.is_automated() } else { !self.is_suspended() }
     }
 
     /// Whether each commit reaches it. An artifact has only those that a pipeline publishes.
-    pub(crate) fn reads_git(self) -> bool {
+    pub fn reads_git(self) -> bool {
         if self.is_helm_release() {
             self.0.text("/spec/chart/spec/sourceRef/kind") == Some("GitRepository")
         } else {
@@ -41,7 +41,7 @@ impl ToolStatus<'_> {
     }
 
     /// Whether a commit can change its objects only through its own spec.
-    pub(crate) fn reads_only_spec(self) -> bool {
+    pub fn reads_only_spec(self) -> bool {
         let has_chart_in_git = self.is_helm_release() && self.reads_git();
         self.deploys_only_charts() && !has_chart_in_git && self.values_sources().is_empty()
     }

@@ -26,35 +26,35 @@ const ABBREVIATED_CHARS: RangeInclusive<usize> = 7..=COMMIT_CHARS;
 
 /// A revision such as `main@sha1:HASH`, `latest@sha256:DIGEST` or `1.2.3+SHORT_HASH`.
 #[derive(Clone)]
-pub(crate) struct ToolRevision {
-    pub(crate) text: String,
+pub struct ToolRevision {
+    pub text: String,
     /// The revision that an artifact or a rendered branch was made from.
     origin: Option<String>,
 }
 
 impl ToolRevision {
-    pub(crate) fn new(text: &str) -> Self {
+    pub fn new(text: &str) -> Self {
         Self { text: text.to_owned(), origin: None }
     }
 
     /// The hash that may name its commit. It can be abbreviated.
-    pub(crate) fn hash(&self) -> Option<String> {
+    pub fn hash(&self) -> Option<String> {
         let mut hashes = hex_words(self.origin.as_ref().unwrap_or(&self.text));
         hashes.rfind(|word| ABBREVIATED_CHARS.contains(&word.len())).map(str::to_ascii_lowercase)
     }
 
     /// Its commit, if it has a full hash.
-    pub(crate) fn commit(&self) -> Option<CommitSha> {
+    pub fn commit(&self) -> Option<CommitSha> {
         self.hash().filter(|hash| hash.len() == COMMIT_CHARS).map(CommitSha::new)
     }
 
     /// Whether it is a commit or a digest, and not a name such as the version of a chart.
-    pub(crate) fn identifies_content(&self) -> bool {
+    pub fn identifies_content(&self) -> bool {
         hex_words(&self.text).any(|word| word.len() >= COMMIT_CHARS)
     }
 
     /// Whether it is this version of a chart. Flux adds build metadata.
-    pub(crate) fn is_version(&self, version: &str) -> bool {
+    pub fn is_version(&self, version: &str) -> bool {
         self.text.trim_start_matches('v').split('+').next() == version.trim_start_matches('v').split('+').next()
     }
 }
@@ -66,11 +66,11 @@ fn hex_words(text: &str) -> impl DoubleEndedIterator<Item = &str> {
 
 /// A live Kustomization, HelmRelease or Application. The last has a revision for each source.
 #[derive(Clone, Copy)]
-pub(crate) struct ToolStatus<'a>(pub(crate) &'a Object);
+pub struct ToolStatus<'a>(pub &'a Object);
 
 impl ToolStatus<'_> {
     /// The revisions that it has begun to apply.
-    pub(crate) fn attempted(self) -> Vec<ToolRevision> {
+    pub fn attempted(self) -> Vec<ToolRevision> {
         let attempted = match self.is_refreshed() {
             true if self.has_earlier_result() => self.revisions(&APPLIED),
             true => self.revisions(&SYNCED),
@@ -80,7 +80,7 @@ impl ToolStatus<'_> {
     }
 
     /// The revisions that the cluster has completely.
-    pub(crate) fn applied(self) -> Vec<ToolRevision> {
+    pub fn applied(self) -> Vec<ToolRevision> {
         if self.is_in_sync() { self.compared() } else { Vec::new() }
     }
 
@@ -89,7 +89,7 @@ impl ToolStatus<'_> {
         self.revisions(if self.is_helm_release() { &REQUESTED } else { &APPLIED })
     }
 
-    pub(crate) fn is_in_sync(self) -> bool {
+    pub fn is_in_sync(self) -> bool {
         let Self(object) = self;
         if let Some(sync) = object.at("/status/sync") {
             let is_compared =
@@ -102,12 +102,12 @@ impl ToolStatus<'_> {
 
     /// Whether it is a suspended object of Flux. Flux then applies no edit of the spec, but still
     /// updates `observedGeneration`.
-    pub(crate) fn is_suspended(self) -> bool {
+    pub fn is_suspended(self) -> bool {
         self.0.spec()["suspend"] == true
     }
 
     /// Whether a health check, a test or a hook still runs or has failed, so that dependents wait.
-    pub(crate) fn holds_release(self) -> bool {
+    pub fn holds_release(self) -> bool {
         let Self(object) = self;
         if self.is_helm_release() {
             return !self.is_in_sync();
@@ -118,18 +118,18 @@ impl ToolStatus<'_> {
     }
 
     /// The last revision of a Kustomization that has passed its health checks.
-    pub(crate) fn last_passed(self) -> Option<ToolRevision> {
+    pub fn last_passed(self) -> Option<ToolRevision> {
         self.revisions(&["/status/lastAppliedRevision"]).pop()
     }
 
     /// Whether its only inputs are packaged charts and values.
-    pub(crate) fn deploys_only_charts(self) -> bool {
+    pub fn deploys_only_charts(self) -> bool {
         let attempted = self.attempted();
         self.is_helm_release() || !attempted.is_empty() && !attempted.iter().any(ToolRevision::identifies_content)
     }
 
     /// Whether it takes its chart from a range of versions, so that it upgrades without a commit.
-    pub(crate) fn has_version_range(self) -> bool {
+    pub fn has_version_range(self) -> bool {
         let spec = self.0.spec();
         let sources = self.list("/spec/sources").iter().chain([&spec["source"], &spec["chart"]["spec"]]);
         let mut charts =
@@ -141,7 +141,7 @@ impl ToolStatus<'_> {
     }
 
     /// The objects in `valuesFrom`. A HelmRelease reads them only at its interval.
-    pub(crate) fn values_sources(self) -> Vec<ObjectKey> {
+    pub fn values_sources(self) -> Vec<ObjectKey> {
         let key = |source: &Value| {
             let kind = if source["kind"] == "Secret" { Kind::SECRET } else { Kind::CONFIG_MAP };
             Some(ObjectKey::new(kind, self.0.namespace(), source["name"].as_str()?))
@@ -151,7 +151,7 @@ impl ToolStatus<'_> {
 
     /// Whether it has upgraded since the last write to one of its [`Self::values_sources`].
     /// `None`: that object does not exist.
-    pub(crate) fn has_read(self, values: Option<&Object>) -> bool {
+    pub fn has_read(self, values: Option<&Object>) -> bool {
         let time = |value: &Value| value.as_str()?.parse::<Timestamp>().ok();
         let Some(upgraded) = self.0.at("/status/history/0/lastDeployed").and_then(time) else { return false };
         let Some(values) = values else { return true };

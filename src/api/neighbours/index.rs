@@ -14,14 +14,14 @@ use crate::api::version::Edit;
 use crate::object::{Object, ObjectKey};
 
 /// The labels of the stable pods and of the candidate pods.
-pub(crate) struct PodLabels {
+pub struct PodLabels {
     stable: Value,
     newest: Value,
 }
 
 impl PodLabels {
     /// An agent without a `workloadRef` has none.
-    pub(crate) fn of(agent: &Object) -> Self {
+    pub fn of(agent: &Object) -> Self {
         let labels = |agent: &Object| match CheckedPods::of(agent) {
             Some(pods) => pods.template["metadata"]["labels"].clone(),
             None => Value::Null,
@@ -35,7 +35,7 @@ type RequiredLabels = BTreeMap<String, String>;
 
 /// Objects by the labels that they require of a pod.
 #[derive(Default)]
-pub(crate) struct NeighbourIndex {
+pub struct NeighbourIndex {
     objects: BTreeMap<ObjectKey, Arc<Object>>,
     by_labels: BTreeMap<RequiredLabels, Vec<ObjectKey>>,
     /// The label names of each selector, including those that were removed.
@@ -44,7 +44,7 @@ pub(crate) struct NeighbourIndex {
 
 impl NeighbourIndex {
     /// Adds or replaces an object.
-    pub(crate) fn insert(&mut self, object: Arc<Object>) {
+    pub fn insert(&mut self, object: Arc<Object>) {
         let key = object.key();
         self.remove(&key);
         let required = required_labels(&object);
@@ -53,7 +53,7 @@ impl NeighbourIndex {
         self.objects.insert(key, object);
     }
 
-    pub(crate) fn remove(&mut self, key: &ObjectKey) {
+    pub fn remove(&mut self, key: &ObjectKey) {
         if let Some(object) = self.objects.remove(key)
             && let Some(keys) = self.by_labels.get_mut(&required_labels(&object))
         {
@@ -62,7 +62,7 @@ impl NeighbourIndex {
     }
 
     /// The objects whose `matchLabels` are empty or match these pods, sorted by key.
-    pub(crate) fn around(&self, pods: &PodLabels) -> Vec<Arc<Object>> {
+    pub fn around(&self, pods: &PodLabels) -> Vec<Arc<Object>> {
         let mut keys = BTreeSet::new();
         for labels in [&pods.stable, &pods.newest] {
             for required in self.label_names.iter().filter_map(|names| labels_named(labels, names)) {

@@ -28,25 +28,25 @@ const ONLY_FOR_INIT: [(&str, &str); 5] = [
     ("keda.sh/v1alpha1", "TriggerAuthentication"),
 ];
 
-pub(crate) const INGRESS: Kind = Kind::known("networking.k8s.io", "v1", "Ingress");
-pub(crate) const SIDECAR: Kind = Kind::known("networking.istio.io", "v1", "Sidecar");
+pub const INGRESS: Kind = Kind::known("networking.k8s.io", "v1", "Ingress");
+pub const SIDECAR: Kind = Kind::known("networking.istio.io", "v1", "Sidecar");
 
 /// The daemon watches these kinds, because they can let requests bypass Istio's routes.
-pub(crate) const ROUTE_NEIGHBOURS: [Kind; 2] = [INGRESS, SIDECAR];
+pub const ROUTE_NEIGHBOURS: [Kind; 2] = [INGRESS, SIDECAR];
 
 /// The kinds that the daemon watches for the status.
-pub(crate) fn watched_neighbours() -> impl Iterator<Item = Kind> {
+pub fn watched_neighbours() -> impl Iterator<Item = Kind> {
     WATCHED.into_iter().map(|(version, kind)| Kind::from_api_version(version, kind))
 }
 
 /// Whether only the opt-in role `serin-neighbours` allows reading this kind.
-pub(crate) fn needs_neighbours_role(kind: &Kind) -> bool {
+pub fn needs_neighbours_role(kind: &Kind) -> bool {
     let is_in_other_role = ["", "policy", "elbv2.k8s.aws"].contains(&&*kind.group);
     !is_in_other_role && watched_neighbours().chain(ROUTE_NEIGHBOURS).any(|watched| watched == *kind)
 }
 
 /// The kinds that `serin init` lists, apart from Deployments.
-pub(crate) fn kinds_for_init() -> impl Iterator<Item = Kind> {
+pub fn kinds_for_init() -> impl Iterator<Item = Kind> {
     let others = ONLY_FOR_INIT.into_iter().map(|(version, kind)| Kind::from_api_version(version, kind));
     watched_neighbours().chain(AUTOSCALER_KINDS).chain(others).chain([INGRESS])
 }

@@ -37,23 +37,23 @@ use crate::api::version::Edit;
 use crate::api::workload::{Isolation, Workload, pod_source, scaled_deployment};
 use crate::object::{Kind, Object, ObjectKey, items};
 
-pub(crate) use index::{NeighbourIndex, PodLabels};
-pub(crate) use kinds::{INGRESS, ROUTE_NEIGHBOURS, SIDECAR, kinds_for_init, needs_neighbours_role, watched_neighbours};
-pub(crate) use network_policy::is_network_policy;
-pub(crate) use rereads::{REREAD_ADVICE, reread_config_maps};
-pub(crate) use selectors::may_block_tests;
+pub use index::{NeighbourIndex, PodLabels};
+pub use kinds::{INGRESS, ROUTE_NEIGHBOURS, SIDECAR, kinds_for_init, needs_neighbours_role, watched_neighbours};
+pub use network_policy::is_network_policy;
+pub use rereads::{REREAD_ADVICE, reread_config_maps};
+pub use selectors::may_block_tests;
 
 /// What was read around a Deployment.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Neighbours {
-    pub(crate) objects: Vec<Arc<Object>>,
+pub struct Neighbours {
+    pub objects: Vec<Arc<Object>>,
     /// The kinds that the cluster has, and that could not be listed.
-    pub(crate) unread: BTreeSet<Kind>,
+    pub unread: BTreeSet<Kind>,
 }
 
 /// Where the test conversations of an agent come from.
 #[derive(Clone, Copy)]
-pub(crate) enum TestTraffic<'a> {
+pub enum TestTraffic<'a> {
     /// There are none, or they do not use the pod network.
     None,
     /// From Serin's pods in this namespace.
@@ -62,22 +62,22 @@ pub(crate) enum TestTraffic<'a> {
 
 /// The result of [`Neighbours::check`].
 #[derive(Clone, Debug, Default)]
-pub(crate) struct NeighbourFindings {
+pub struct NeighbourFindings {
     /// They reach git, so they have names, and no value of the pod template but its port.
-    pub(crate) warnings: Vec<String>,
+    pub warnings: Vec<String>,
     /// The objects whose change can end a warning.
-    pub(crate) causes: BTreeSet<ObjectKey>,
+    pub causes: BTreeSet<ObjectKey>,
     /// The one of the `warnings` that says that users reach a candidate at weight 0.
-    pub(crate) gate_bypass: Option<String>,
+    pub gate_bypass: Option<String>,
     /// The warning that NetworkPolicies block the tests. It is also in `warnings`.
-    pub(crate) isolation: Option<String>,
+    pub isolation: Option<String>,
     /// The `warnings` about work that the pods get without the Service.
-    pub(crate) pulled_work: Vec<String>,
+    pub pulled_work: Vec<String>,
 }
 
 impl Neighbours {
     /// Checks an `agent` that has its Deployment in `spec.workload`.
-    pub(crate) fn check(&self, agent: &Object, tests: TestTraffic<'_>) -> NeighbourFindings {
+    pub fn check(&self, agent: &Object, tests: TestTraffic<'_>) -> NeighbourFindings {
         let mut findings = NeighbourFindings::default();
         let edited = Edit::with_edited_pods(agent);
         let Some(stable) = CheckedPods::of(agent) else { return findings };
@@ -110,12 +110,12 @@ impl Neighbours {
     }
 
     /// Whether a load balancer may have to register the pods of an app among these objects.
-    pub(crate) fn may_register_pods(&self) -> bool {
+    pub fn may_register_pods(&self) -> bool {
         self.unread.iter().any(|kind| *kind == INGRESS || kind.kind == "TargetGroupBinding")
             || self.objects.iter().any(|object| load_balancer::targets_pods(object))
     }
 
-    pub(crate) fn why_incomplete(&self) -> Option<String> {
+    pub fn why_incomplete(&self) -> Option<String> {
         let kinds = Vec::from_iter(self.unread.iter().map(|kind| &*kind.kind)).join(", ");
         let advice = "check the permissions, which the controller gets from the Helm value `rbac.neighbours`";
         (!kinds.is_empty()).then(|| format!("not checked: {kinds}; cannot list them, so {advice}"))

@@ -12,7 +12,7 @@ const OWN_LABELS: [(&str, &str); 2] = [("app.kubernetes.io/name", "serin"), ("ap
 const NAMESPACE_LABEL: &str = "kubernetes.io/metadata.name";
 
 /// Calico has another kind with this name.
-pub(crate) fn is_network_policy(kind: &Kind) -> bool {
+pub fn is_network_policy(kind: &Kind) -> bool {
     kind.group == "networking.k8s.io" && kind.kind == "NetworkPolicy"
 }
 

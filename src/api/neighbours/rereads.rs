@@ -7,11 +7,11 @@ use serde_json::Value;
 use crate::api::version::content::without_hash;
 use crate::object::items;
 
-pub(crate) const REREAD_ADVICE: &str = "if the app rereads it, as for a kill switch, \
+pub const REREAD_ADVICE: &str = "if the app rereads it, as for a kill switch, \
     annotate it with `serin.dev/on-edit: apply`, so that its edits reach all pods at once, untested";
 
 /// The mounted ConfigMaps that the kubelet updates, unless a checksum seems to restart the pods.
-pub(crate) fn reread_config_maps(template: &Value) -> BTreeSet<String> {
+pub fn reread_config_maps(template: &Value) -> BTreeSet<String> {
     let spec = &template["spec"];
     let mut names = BTreeSet::new();
     for volume in items(&spec["volumes"]) {

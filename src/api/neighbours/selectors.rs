@@ -73,7 +73,7 @@ fn of_budget(app: &CheckedApp<'_>, spec: &Value) -> Option<&'static str> {
 }
 
 /// Whether `policy` may keep test conversations from these pods. Serin does not evaluate its rules.
-pub(crate) fn may_block_tests(policy: &Object, template: &Value) -> bool {
+pub fn may_block_tests(policy: &Object, template: &Value) -> bool {
     let spec = policy.spec();
     let restricts = match &*policy.kind().kind {
         "CiliumNetworkPolicy" => !spec["ingress"].is_null(),

@@ -4,7 +4,7 @@
 //! `serin check` expects of an overlay. A test derives `examples/kustomize/base/references.yaml`
 //! from it, and another one compares it with the CRDs.
 
-pub(crate) mod of_version;
+pub mod of_version;
 pub mod prompt_pack;
 
 use std::sync::LazyLock;
@@ -15,11 +15,11 @@ use crate::api::workload::{CONTAINER_LISTS, WORKLOAD, pod_source};
 use crate::object::{Kind, Object, ObjectKey};
 
 /// The fields of an AgentRuntime with an image, as kustomize writes paths.
-pub(crate) const IMAGE_FIELDS: [&str; 2] = ["spec/framework/image", "spec/facades/image"];
+pub const IMAGE_FIELDS: [&str; 2] = ["spec/framework/image", "spec/facades/image"];
 
 /// Who reads the object that a field names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ReadBy {
+pub enum ReadBy {
     /// A version cannot run without it.
     Pods,
     /// Only a rollout needs it, or nothing does at the start of a pod.
@@ -28,23 +28,23 @@ pub(crate) enum ReadBy {
 
 /// A field that names an object.
 #[derive(Debug)]
-pub(crate) struct ReferenceField {
-    pub(crate) owner: Kind,
+pub struct ReferenceField {
+    pub owner: Kind,
     /// As kustomize writes it: with slashes, and without the indexes of lists.
-    pub(crate) path: String,
-    pub(crate) target: Kind,
-    pub(crate) reader: ReadBy,
+    pub path: String,
+    pub target: Kind,
+    pub reader: ReadBy,
 }
 
 /// What one field of an object names.
 #[derive(Clone, Debug)]
-pub(crate) struct Reference {
+pub struct Reference {
     /// Such as `spec.providers[0].providerRef.name`.
-    pub(crate) place: String,
-    pub(crate) key: ObjectKey,
+    pub place: String,
+    pub key: ObjectKey,
     /// Whether pods also start without the object.
-    pub(crate) is_optional: bool,
-    pub(crate) field: &'static ReferenceField,
+    pub is_optional: bool,
+    pub field: &'static ReferenceField,
 }
 
 impl Reference {
@@ -54,7 +54,7 @@ impl Reference {
     }
 
     /// The keys of the data that it selects in `object`. Empty if it takes all of them.
-    pub(crate) fn data_keys<'a>(&self, object: &'a Object) -> Vec<&'a str> {
+    pub fn data_keys<'a>(&self, object: &'a Object) -> Vec<&'a str> {
         let pointer = self.pointer();
         let Some(selector) = pointer.rsplit_once('/').and_then(|(parent, _)| object.spec().pointer(parent)) else {
             return Vec::new();
@@ -64,7 +64,7 @@ impl Reference {
     }
 
     /// Writes another name into its field of `object`.
-    pub(crate) fn rename(&self, object: &mut Object, name: String) {
+    pub fn rename(&self, object: &mut Object, name: String) {
         let pointer = self.pointer();
         if let Some(field) = object.fields_mut().get_mut("spec").and_then(|spec| spec.pointer_mut(&pointer)) {
             *field = name.into();
@@ -73,7 +73,7 @@ impl Reference {
 }
 
 /// All fields that name an object by `metadata.name`. `promptPackRef` names `spec.packName`.
-pub(crate) static FIELDS: LazyLock<Vec<ReferenceField>> = LazyLock::new(|| {
+pub static FIELDS: LazyLock<Vec<ReferenceField>> = LazyLock::new(|| {
     use ReadBy::{Others, Pods};
     let (map, secret) = (&Kind::CONFIG_MAP, &Kind::SECRET);
     let claim = &Kind::from_api_version("v1", "PersistentVolumeClaim");
@@ -182,7 +182,7 @@ static OF_WORKLOAD: LazyLock<Vec<ReferenceField>> = LazyLock::new(|| {
 });
 
 /// The objects that `object` names, if it is in `namespace`.
-pub(crate) fn references(object: &Object, namespace: &str) -> Vec<Reference> {
+pub fn references(object: &Object, namespace: &str) -> Vec<Reference> {
     let of_field = |field: &'static ReferenceField| {
         texts_at(object, &field.path).into_iter().map(move |FieldText { place, text, parent, .. }| Reference {
             place,
@@ -196,22 +196,22 @@ pub(crate) fn references(object: &Object, namespace: &str) -> Vec<Reference> {
 }
 
 /// Those of the [`references`] that pods read.
-pub(crate) fn read_by_pods(object: &Object, namespace: &str) -> impl Iterator<Item = Reference> + use<> {
+pub fn read_by_pods(object: &Object, namespace: &str) -> impl Iterator<Item = Reference> + use<> {
     references(object, namespace).into_iter().filter(|reference| reference.field.reader == ReadBy::Pods)
 }
 
 /// The images that an agent sets.
-pub(crate) fn images(agent: &Object) -> impl Iterator<Item = FieldText<'_>> {
+pub fn images(agent: &Object) -> impl Iterator<Item = FieldText<'_>> {
     IMAGE_FIELDS.iter().flat_map(|path| texts_at(agent, path))
 }
 
 /// A string in an object.
-pub(crate) struct FieldText<'a> {
+pub struct FieldText<'a> {
     /// As in [`ReferenceField`].
-    pub(crate) path: &'a str,
+    pub path: &'a str,
     /// As in [`Reference`].
-    pub(crate) place: String,
-    pub(crate) text: &'a str,
+    pub place: String,
+    pub text: &'a str,
     parent: &'a Value,
 }
 

@@ -15,13 +15,13 @@ use crate::api::conditions::Reason;
 use crate::object::{Kind, Object, ObjectKey};
 
 /// The field of a PromptPack with the name that all versions of the pack share.
-pub(crate) const PACK_NAME: &str = "/spec/packName";
+pub const PACK_NAME: &str = "/spec/packName";
 
 /// The field of a PromptPack with the name of its ConfigMap.
-pub(crate) const PACK_CONTENT: &str = "/spec/source/configMapRef/name";
+pub const PACK_CONTENT: &str = "/spec/source/configMapRef/name";
 
 /// The fields of an agent that name a pack by its [`PACK_NAME`].
-pub(crate) const PACKS_OF_AGENT: [&str; 2] = ["/spec/promptPackRef/name", "/spec/rollout/candidate/promptPackRef/name"];
+pub const PACKS_OF_AGENT: [&str; 2] = ["/spec/promptPackRef/name", "/spec/rollout/candidate/promptPackRef/name"];
 
 /// The file with the prompts.
 pub const PACK_FILE: &str = "pack.json";
@@ -50,7 +50,7 @@ impl PromptPack {
     }
 
     /// The ConfigMap with the content of a pack, if its source is one.
-    pub(crate) fn content_of(pack: &Object) -> Option<ObjectKey> {
+    pub fn content_of(pack: &Object) -> Option<ObjectKey> {
         Some(ObjectKey::new(Kind::CONFIG_MAP, pack.namespace(), Self::read(pack).config_map?))
     }
 }
@@ -80,7 +80,7 @@ pub enum PackError {
 
 impl PackError {
     /// The reason for the condition `PromptPackReady`.
-    pub(crate) fn condition_reason(&self) -> Reason {
+    pub fn condition_reason(&self) -> Reason {
         match self {
             Self::VersionAndTrack { .. } => Reason::PromptPackRefInvalid,
             Self::NoMatch { .. } => Reason::PromptPackNotFound,
@@ -216,7 +216,7 @@ fn rejected(object: &Object) -> Option<String> {
 }
 
 /// The advice for an edit of a version that is in use. `command` makes a new version.
-pub(crate) fn how_to_publish(command: Option<&str>) -> String {
+pub fn how_to_publish(command: Option<&str>) -> String {
     let how =
         command.map_or("add a PromptPack with its own ConfigMap".to_owned(), |command| format!("run `{command}`"));
     format!("to roll out the change as a new version, {how}")

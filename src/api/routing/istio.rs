@@ -76,7 +76,7 @@ impl IstioRouting {
     }
 
     /// The same, with only those routes of a VirtualService in which Serin may set weights.
-    pub(crate) fn managed_for(&self, agent: &AgentKey, virtual_service: &Object) -> Self {
+    pub fn managed_for(&self, agent: &AgentKey, virtual_service: &Object) -> Self {
         let mut managed = self.in_service_of(agent, virtual_service);
         let unmanaged =
             || self.listed_routes(virtual_service).filter(|route| self.why_unmanaged(agent, route).is_some());
@@ -86,7 +86,7 @@ impl IstioRouting {
 
     /// Why Serin sets no weights in a route, as the end of a sentence about it. `None`: it sends
     /// all its traffic to the two subsets of the agent.
-    pub(crate) fn why_unmanaged(&self, agent: &AgentKey, route: &Value) -> Option<String> {
+    pub fn why_unmanaged(&self, agent: &AgentKey, route: &Value) -> Option<String> {
         let destinations = route["route"].as_array().map(Vec::as_slice).unwrap_or_default();
         let subsets @ [stable, candidate] = [self.stable_subset.as_str(), self.candidate_subset.as_str()];
         for expected in subsets {
@@ -122,7 +122,7 @@ impl IstioRouting {
 
     /// Writes a split into the routes of a VirtualService that Serin manages for `agent`. Each gets
     /// a copy before it for each header rule.
-    pub(crate) fn set_split(&self, agent: &AgentKey, virtual_service: &mut Object, split: &Split) {
+    pub fn set_split(&self, agent: &AgentKey, virtual_service: &mut Object, split: &Split) {
         let managed = self.managed_for(agent, virtual_service);
         managed.set_weight(virtual_service, split.weight);
         let is_named = self.virtual_service == virtual_service.name();
@@ -154,7 +154,7 @@ impl IstioRouting {
         Some(copy)
     }
 
-    pub(crate) fn lists(&self, route: &Value) -> bool {
+    pub fn lists(&self, route: &Value) -> bool {
         route.get("name").and_then(Value::as_str).is_some_and(|name| self.routes.iter().any(|listed| listed == name))
     }
 }
@@ -169,7 +169,7 @@ fn added_for<'v>(agent: &AgentKey, route: &'v Value) -> Option<&'v str> {
 }
 
 /// The routes for headers that Serin has added to these VirtualServices.
-pub(crate) fn added_rules<'a>(agent: &AgentKey, virtual_services: impl IntoIterator<Item = &'a Object>) -> AddedRules {
+pub fn added_rules<'a>(agent: &AgentKey, virtual_services: impl IntoIterator<Item = &'a Object>) -> AddedRules {
     let routes = virtual_services.into_iter().filter_map(|it| it.spec()["http"].as_array()).flatten();
     AddedRules::read(routes.filter_map(|route| Some((added_for(agent, route)?, route))))
 }
@@ -181,17 +181,17 @@ pub fn sticky_load_balancer(header: &str) -> Value {
 }
 
 /// The field of a VirtualService with its hosts.
-pub(crate) const HOSTS: &str = "/spec/hosts";
+pub const HOSTS: &str = "/spec/hosts";
 
 /// A host that is not the Service of the agent, as the end of a sentence.
-pub(crate) fn not_the_service(agent: &AgentKey, host: &str) -> String {
+pub fn not_the_service(agent: &AgentKey, host: &str) -> String {
     let is_incomplete = service_host(agent).starts_with(&format!("{host}."));
     let hint = if is_incomplete { format!(" for Istio; write {:?}", agent.name) } else { String::new() };
     format!("{host:?}, which is not the Service of this agent{hint}")
 }
 
 /// Whether sidecars and waypoints follow a VirtualService, and not only gateways.
-pub(crate) fn is_for_mesh(virtual_service: &Object) -> bool {
+pub fn is_for_mesh(virtual_service: &Object) -> bool {
     let mut gateways = virtual_service.texts("/spec/gateways").peekable();
     gateways.peek().is_none() || gateways.any(|gateway| gateway == "mesh")
 }

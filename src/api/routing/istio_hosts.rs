@@ -10,10 +10,10 @@ use crate::object::{Object, items};
 
 /// The usual names of the namespace with the mesh-wide configuration. Only istiod knows the real
 /// one.
-pub(crate) const ROOT_NAMESPACES: [&str; 3] = ["istio-system", "istio-config", "aks-istio-system"];
+pub const ROOT_NAMESPACES: [&str; 3] = ["istio-system", "istio-config", "aks-istio-system"];
 
 /// Whether a `host` in an object in `namespace` is the Service, or a wildcard that includes it.
-pub(crate) fn matches_service(service: &AgentKey, namespace: &str, host: &str) -> bool {
+pub fn matches_service(service: &AgentKey, namespace: &str, host: &str) -> bool {
     let Some(suffix) = host.strip_prefix('*') else {
         return service_of_host(namespace, host).as_ref() == Some(service);
     };
@@ -25,24 +25,24 @@ pub(crate) fn matches_service(service: &AgentKey, namespace: &str, host: &str) -
 }
 
 /// `exportTo` as written. Empty means all namespaces.
-pub(crate) fn exports(object: &Object) -> BTreeSet<&str> {
+pub fn exports(object: &Object) -> BTreeSet<&str> {
     object.texts("/spec/exportTo").collect()
 }
 
 /// Whether proxies in all namespaces can see an object.
-pub(crate) fn is_public(object: &Object) -> bool {
+pub fn is_public(object: &Object) -> bool {
     let exports = exports(object);
     exports.is_empty() || exports.contains("*")
 }
 
 /// The destinations of a route that get requests.
-pub(crate) fn used_destinations(route: &Value) -> impl Iterator<Item = &Value> {
+pub fn used_destinations(route: &Value) -> impl Iterator<Item = &Value> {
     let is_alone = items(&route["route"]).count() == 1;
     items(&route["route"]).filter(move |destination| is_alone || destination["weight"].as_u64() > Some(0))
 }
 
 /// Whether a `destination` in a VirtualService in `namespace` is the Service, or a subset of it.
-pub(crate) fn leads_to(service: &AgentKey, namespace: &str, destination: &Value) -> bool {
+pub fn leads_to(service: &AgentKey, namespace: &str, destination: &Value) -> bool {
     let host = destination["destination"]["host"].as_str();
     host.and_then(|host| service_of_host(namespace, host)).as_ref() == Some(service)
 }

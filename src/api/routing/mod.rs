@@ -1,9 +1,9 @@
 //! `spec.rollout.trafficRouting`, and the routes of Istio and Gateway API.
 
-pub(crate) mod gateway;
+pub mod gateway;
 pub mod istio;
-pub(crate) mod istio_hosts;
-pub(crate) mod split;
+pub mod istio_hosts;
+pub mod split;
 
 use serde_json::Value;
 

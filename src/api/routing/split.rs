@@ -11,10 +11,10 @@ use crate::ids::{RolloutId, Weight};
 use crate::object::short_hash;
 
 /// The request header that tells the facade which version the route has chosen.
-pub(crate) const VARIANT_HEADER: &str = "x-omnia-variant";
+pub const VARIANT_HEADER: &str = "x-omnia-variant";
 
 /// The name of the rule for `previewHeader`.
-pub(crate) const PREVIEW: &str = "preview";
+pub const PREVIEW: &str = "preview";
 
 /// The name of the rule for the users of the candidate.
 const COHORT: &str = "cohort";
@@ -23,7 +23,7 @@ const COHORT: &str = "cohort";
 const OTHERS: &str = "others";
 
 /// The names of all rules.
-pub(crate) const RULE_NAMES: [&str; 3] = [PREVIEW, COHORT, OTHERS];
+pub const RULE_NAMES: [&str; 3] = [PREVIEW, COHORT, OTHERS];
 
 /// How the expression of a cohort begins in Serin 0.2.0.
 const SCATTERED_START: &str = "^.*(";
@@ -39,27 +39,27 @@ pub struct HeaderRouting {
 
 /// Requests with a header go to one version, whatever the weight is.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct HeaderRule {
-    pub(crate) name: &'static str,
-    pub(crate) header: String,
+pub struct HeaderRule {
+    pub name: &'static str,
+    pub header: String,
     /// The whole value, or an anchored regular expression.
-    pub(crate) value: String,
-    pub(crate) is_regex: bool,
-    pub(crate) is_for_candidate: bool,
+    pub value: String,
+    pub is_regex: bool,
+    pub is_for_candidate: bool,
 }
 
 /// The rules for headers that Serin has added to a live route.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct AddedRules {
+pub struct AddedRules {
     /// Whether `previewHeader` leads to the candidate.
-    pub(crate) has_preview: bool,
+    pub has_preview: bool,
     /// Whether Serin 0.2.0 has chosen the cohort. The rollout then keeps that order of users.
-    pub(crate) has_scattered_cohort: bool,
+    pub has_scattered_cohort: bool,
 }
 
 impl AddedRules {
     /// Reads the rules, each with its name.
-    pub(crate) fn read<'a>(rules: impl Iterator<Item = (&'a str, &'a Value)>) -> Self {
+    pub fn read<'a>(rules: impl Iterator<Item = (&'a str, &'a Value)>) -> Self {
         rules.fold(Self::default(), |found, (name, rule)| Self {
             has_preview: found.has_preview || name == PREVIEW,
             has_scattered_cohort: found.has_scattered_cohort
@@ -70,15 +70,15 @@ impl AddedRules {
 
 /// What the routes of an agent say.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Split {
+pub struct Split {
     /// The candidate's share of the requests that no rule is for.
-    pub(crate) weight: Weight,
+    pub weight: Weight,
     /// The first that matches counts.
-    pub(crate) rules: Vec<HeaderRule>,
+    pub rules: Vec<HeaderRule>,
 }
 
 impl HeaderRouting {
-    pub(crate) fn read(rollout: &Value) -> Self {
+    pub fn read(rollout: &Value) -> Self {
         let header = |pointer| text(rollout, pointer).map(|name| name.to_ascii_lowercase());
         Self {
             user_header: header("/stickySession/hashOn").filter(|_| rollout["stickySession"]["pinVersion"] == true),
@@ -88,13 +88,13 @@ impl HeaderRouting {
     }
 
     /// The split with the most rules.
-    pub(crate) fn largest_split(&self) -> Split {
+    pub fn largest_split(&self) -> Split {
         let added = AddedRules { has_preview: true, ..AddedRules::default() };
         self.split(&RolloutId::new(""), Weight::from_pods(1, 1), added)
     }
 
     /// The split of a rollout at `weight`.
-    pub(crate) fn split(&self, rollout: &RolloutId, weight: Weight, added: AddedRules) -> Split {
+    pub fn split(&self, rollout: &RolloutId, weight: Weight, added: AddedRules) -> Split {
         let rule = |name, header: &String, value, is_regex, is_for_candidate| HeaderRule {
             name,
             header: header.clone(),

@@ -19,7 +19,7 @@ use crate::ids::{SourceName, TreePath};
 use crate::object::{Kind, Object, ObjectKey, short_hash};
 
 /// The kinds of the objects whose content can be part of a version.
-pub(crate) const CONTENT_KINDS: [Kind; 3] = [Kind::CONFIG_MAP, Kind::PROVIDER, Kind::TOOL_REGISTRY];
+pub const CONTENT_KINDS: [Kind; 3] = [Kind::CONFIG_MAP, Kind::PROVIDER, Kind::TOOL_REGISTRY];
 
 /// What stands between the name of an object and the digest, in the name of its copy.
 const COPY_MARK: &str = "-serin-";
@@ -35,7 +35,7 @@ const MAX_NAMED_FILES: usize = 16;
 
 /// How an agent names an object with content.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum ContentRef {
+pub enum ContentRef {
     /// The ConfigMap of a PromptPack.
     Pack(PromptPackRef),
     Object(ObjectKey),
@@ -43,7 +43,7 @@ pub(crate) enum ContentRef {
 
 impl ContentRef {
     /// Those in the spec and in the candidate of an agent.
-    pub(crate) fn all_of(agent: &Object) -> Vec<Self> {
+    pub fn all_of(agent: &Object) -> Vec<Self> {
         let objects: BTreeSet<ObjectKey> = references_to_content(agent).map(|reference| reference.key).collect();
         pack_refs(agent).into_iter().map(Self::Pack).chain(objects.into_iter().map(Self::Object)).collect()
     }
@@ -59,27 +59,27 @@ impl fmt::Display for ContentRef {
 }
 
 /// The fields of an agent that name content for its own pods.
-pub(crate) fn references_to_content(agent: &Object) -> impl Iterator<Item = Reference> + use<> {
+pub fn references_to_content(agent: &Object) -> impl Iterator<Item = Reference> + use<> {
     let has_content = |it: &Reference| CONTENT_KINDS.contains(&it.key.kind) && !it.place.starts_with("spec.evals.");
     read_by_pods(agent, agent.namespace()).filter(has_content)
 }
 
 /// The content of one object.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ContentItem {
+pub struct ContentItem {
     kind: ContentKind,
     namespace: String,
-    pub(crate) name: String,
-    pub(crate) digest: String,
+    pub name: String,
+    pub digest: String,
     /// The file that had this content. Its history is searched if the copy is lost. Empty for
     /// the ConfigMaps of a followed Deployment.
-    pub(crate) file: TreePath,
+    pub file: TreePath,
     /// The model of a Provider, for titles.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) model: Option<String>,
     /// Set if it is the ConfigMap of a PromptPack.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) pack: Option<PackVersion>,
+    pub pack: Option<PackVersion>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -91,12 +91,12 @@ enum ContentKind {
 
 /// The PromptPack that a ConfigMap belongs to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct PackVersion {
+pub struct PackVersion {
     /// `metadata.name`.
     object: String,
     /// `spec.packName`.
     pub(super) name: String,
-    pub(crate) version: String,
+    pub version: String,
     /// The digest of each file, for titles.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) files: BTreeMap<String, String>,
@@ -104,7 +104,7 @@ pub(crate) struct PackVersion {
 
 impl ContentItem {
     /// The content of an object of the [`CONTENT_KINDS`], whose manifest is in `file`.
-    pub(crate) fn of(object: &Object, file: &TreePath) -> Self {
+    pub fn of(object: &Object, file: &TreePath) -> Self {
         let kind = match object.kind() {
             kind if kind == Kind::PROVIDER => ContentKind::Provider,
             kind if kind == Kind::TOOL_REGISTRY => ContentKind::ToolRegistry,
@@ -122,16 +122,16 @@ impl ContentItem {
     }
 
     /// The content of a ConfigMap that another tool applies.
-    pub(crate) fn of_live(object: &Object) -> Self {
+    pub fn of_live(object: &Object) -> Self {
         Self::of(object, &TreePath::new(""))
     }
 
-    pub(crate) fn is_from_git(&self) -> bool {
+    pub fn is_from_git(&self) -> bool {
         !self.file.as_str().is_empty()
     }
 
     /// The content of a PromptPack, which is in `config_map`.
-    pub(crate) fn of_pack(pack: &Object, config_map: &Object, file: &TreePath) -> Self {
+    pub fn of_pack(pack: &Object, config_map: &Object, file: &TreePath) -> Self {
         let text = |field| pack.text(field).unwrap_or_default().to_owned();
         let all = content_of(config_map).into_values().filter_map(|it| it.as_object().cloned()).flatten();
         let mut files: BTreeMap<_, _> = all.map(|(name, it)| (name, short_hash(it.to_string().as_bytes()))).collect();
@@ -143,7 +143,7 @@ impl ContentItem {
     }
 
     /// The object in git.
-    pub(crate) fn key(&self) -> ObjectKey {
+    pub fn key(&self) -> ObjectKey {
         let kind = match self.kind {
             ContentKind::ConfigMap => Kind::CONFIG_MAP,
             ContentKind::Provider => Kind::PROVIDER,
@@ -154,24 +154,24 @@ impl ContentItem {
 
     /// The object that pods read. It is in the same namespace, because a Provider names Secrets
     /// there. All agents with this content share it.
-    pub(crate) fn copy_key(&self) -> ObjectKey {
+    pub fn copy_key(&self) -> ObjectKey {
         let start: String = self.name.chars().take(MAX_NAME_CHARS).collect();
         ObjectKey { name: format!("{}{COPY_MARK}{}", start.trim_end_matches('.'), self.digest), ..self.key() }
     }
 
     /// Whether an object has this content.
-    pub(crate) fn is_in(&self, object: &Object) -> bool {
+    pub fn is_in(&self, object: &Object) -> bool {
         digest_of(object) == self.digest
     }
 
     /// Whether nobody has changed the live copy. The API server adds defaults to a spec, so only
     /// the generation shows that.
-    pub(crate) fn is_intact(&self, copy: &Object) -> bool {
+    pub fn is_intact(&self, copy: &Object) -> bool {
         if self.kind == ContentKind::ConfigMap { self.is_in(copy) } else { copy.generation() <= 1 }
     }
 
     /// The copy of an object with this content. It has the labels, which policies may require.
-    pub(crate) fn copy_of(&self, original: &Object, source: &SourceName) -> Object {
+    pub fn copy_of(&self, original: &Object, source: &SourceName) -> Object {
         let mut copy = with_content_of(&Object::bare(&self.copy_key()), original);
         let labels = original.at("/metadata/labels").filter(|_| self.is_from_git()).cloned();
         copy.set(&["metadata", "labels"], labels.unwrap_or_else(|| untracked_labels(original)));
@@ -186,7 +186,7 @@ impl ContentItem {
     }
 
     /// The PromptPack of this content, as it would be if it named the copy.
-    pub(crate) fn as_pack(&self) -> Option<Object> {
+    pub fn as_pack(&self) -> Option<Object> {
         let PackVersion { object, name, version, .. } = self.pack.as_ref()?;
         let mut pack = Object::bare(&ObjectKey::new(Kind::PROMPT_PACK, &self.namespace, object));
         let source = json!({"type": "configmap", "configMapRef": {"name": self.copy_key().name}});
@@ -202,12 +202,12 @@ impl ContentItem {
 
 /// The name of the annotation at this `path` of a pod template, if it is a checksum. Charts use
 /// one to replace the pods when a ConfigMap or a Secret changes.
-pub(crate) fn checksum_at(path: &str) -> Option<&str> {
+pub fn checksum_at(path: &str) -> Option<&str> {
     path.strip_prefix("metadata.annotations.").filter(|name| name.contains("checksum") || name.contains("hash"))
 }
 
 /// The object that a copy with this key was made of. `None`: no copy has such a key.
-pub(crate) fn original_of(copy: &ObjectKey) -> Option<ObjectKey> {
+pub fn original_of(copy: &ObjectKey) -> Option<ObjectKey> {
     let (name, digest) = copy.name.rsplit_once(COPY_MARK)?;
     let is_copy = digest.len() == DIGEST_CHARS && CONTENT_KINDS.contains(&copy.kind);
     is_copy.then(|| ObjectKey { name: name.to_owned(), ..copy.clone() })
@@ -222,12 +222,12 @@ fn content_of(object: &Object) -> BTreeMap<&'static str, Value> {
 }
 
 /// It is part of the names of copies, so it must not change between versions of Serin.
-pub(crate) fn digest_of(object: &Object) -> String {
+pub fn digest_of(object: &Object) -> String {
     short_hash(&serde_json::to_vec(&content_of(object)).expect("string keys"))
 }
 
 /// `object` with the content of `other`.
-pub(crate) fn with_content_of(object: &Object, other: &Object) -> Object {
+pub fn with_content_of(object: &Object, other: &Object) -> Object {
     let (mut changed, old, mut new) = (object.clone(), content_of(object), content_of(other));
     for field in CONTENT_FIELDS {
         match new.remove(field) {
@@ -242,51 +242,51 @@ pub(crate) fn with_content_of(object: &Object, other: &Object) -> Object {
 /// The content of the objects that an agent names. Pods read the live object of any other name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct VersionContent {
-    pub(crate) items: Vec<ContentItem>,
+pub struct VersionContent {
+    pub items: Vec<ContentItem>,
     /// The references to objects whose edits reach all pods at once.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    pub(crate) applied: BTreeSet<String>,
+    pub applied: BTreeSet<String>,
     /// The references to objects whose manifests are invalid, or may be in an unreadable file.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    pub(crate) unknown: BTreeSet<String>,
+    pub unknown: BTreeSet<String>,
 }
 
 impl VersionContent {
-    pub(crate) fn new(items: impl IntoIterator<Item = ContentItem>) -> Self {
+    pub fn new(items: impl IntoIterator<Item = ContentItem>) -> Self {
         let mut content = Self::default();
         items.into_iter().for_each(|item| content.add(item));
         content
     }
 
-    pub(crate) fn add(&mut self, item: ContentItem) {
+    pub fn add(&mut self, item: ContentItem) {
         if !self.items.contains(&item) {
             self.items.push(item);
         }
     }
 
     /// The content that an agent has in its annotation. `None`: its versions include none.
-    pub(crate) fn of(agent: &Object) -> Option<Self> {
+    pub fn of(agent: &Object) -> Option<Self> {
         serde_json::from_str(agent.annotation(CONTENT_ANNOTATION)?).ok()
     }
 
-    pub(crate) fn annotate(&self, agent: &mut Object) {
+    pub fn annotate(&self, agent: &mut Object) {
         agent.set(&["metadata", "annotations", CONTENT_ANNOTATION], json!(self).to_string());
     }
 
-    pub(crate) fn find(&self, reference: &ContentRef) -> Option<&ContentItem> {
+    pub fn find(&self, reference: &ContentRef) -> Option<&ContentItem> {
         match reference {
             ContentRef::Pack(reference) => self.of_pack(reference),
             ContentRef::Object(key) => self.of_object(key),
         }
     }
 
-    pub(crate) fn of_object(&self, key: &ObjectKey) -> Option<&ContentItem> {
+    pub fn of_object(&self, key: &ObjectKey) -> Option<&ContentItem> {
         self.items.iter().find(|item| item.pack.is_none() && item.name == key.name && item.key() == *key)
     }
 
     /// The pack with the version of a reference, or else the newest one on its track.
-    pub(crate) fn of_pack(&self, reference: &PromptPackRef) -> Option<&ContentItem> {
+    pub fn of_pack(&self, reference: &PromptPackRef) -> Option<&ContentItem> {
         let packs = self.items.iter().filter_map(|item| Some((item, item.pack.as_ref()?)));
         let selected = packs.filter(|(_, pack)| {
             let is_on_track =
@@ -309,16 +309,16 @@ impl VersionContent {
 
 /// An object whose content differs between two versions.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct ContentChange<'a> {
-    pub(crate) before: &'a ContentItem,
+pub struct ContentChange<'a> {
+    pub before: &'a ContentItem,
     /// `None`: it is no longer in git.
-    pub(crate) after: Option<&'a ContentItem>,
+    pub after: Option<&'a ContentItem>,
 }
 
 /// The length of the hash that a generator of kustomize adds to a name.
-pub(crate) const HASH_CHARS: usize = 10;
+pub const HASH_CHARS: usize = 10;
 
 /// The name of a ConfigMap without the hash that a generator may have added.
-pub(crate) fn without_hash(name: &str) -> &str {
+pub fn without_hash(name: &str) -> &str {
     name.rsplit_once('-').filter(|(_, hash)| hash.len() == HASH_CHARS).map_or(name, |(rest, _)| rest)
 }

@@ -6,9 +6,9 @@ use crate::api::workload::facade::primary_facade;
 
 /// A field of a version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct VersionField {
+pub struct VersionField {
     /// Its path below `spec`. `facades[]` is the primary facade.
-    pub(crate) path: &'static str,
+    pub path: &'static str,
     /// What titles call it.
     pub(super) noun: &'static str,
     pub(super) kind: FieldKind,
@@ -25,15 +25,15 @@ pub(super) enum FieldKind {
     Template,
 }
 
-pub(crate) const PACK: &VersionField = &FIELDS[0];
-pub(crate) const PROVIDERS: &VersionField = &FIELDS[1];
-pub(crate) const REGISTRY: &VersionField = &FIELDS[2];
-pub(crate) const ACCOUNT: &VersionField = &template("podOverrides.serviceAccountName", "pod settings");
-pub(crate) const WORKLOAD_IMAGE: &VersionField = &image("workload.image", "image");
-pub(crate) const WORKLOAD_TEMPLATE: &VersionField = &template("workload.template", "pod settings");
+pub const PACK: &VersionField = &FIELDS[0];
+pub const PROVIDERS: &VersionField = &FIELDS[1];
+pub const REGISTRY: &VersionField = &FIELDS[2];
+pub const ACCOUNT: &VersionField = &template("podOverrides.serviceAccountName", "pod settings");
+pub const WORKLOAD_IMAGE: &VersionField = &image("workload.image", "image");
+pub const WORKLOAD_TEMPLATE: &VersionField = &template("workload.template", "pod settings");
 
 /// All fields of a version. An edit of any other field reaches all pods at once.
-pub(crate) const FIELDS: [VersionField; 31] = [
+pub const FIELDS: [VersionField; 31] = [
     reference("promptPackRef", "promptPackRef", "prompts"),
     reference("providers", "providerRefs", "providers"),
     reference("toolRegistryRef", "toolRegistryRef", "tools"),
@@ -83,7 +83,7 @@ const PRIMARY_FACADE: &str = "facades[]";
 
 impl VersionField {
     /// Its name in `spec.rollout.candidate`. `None`: it is a field of the pods.
-    pub(crate) const fn in_candidate(&self) -> Option<&'static str> {
+    pub const fn in_candidate(&self) -> Option<&'static str> {
         match self.kind {
             FieldKind::Reference { candidate } => Some(candidate),
             FieldKind::Image | FieldKind::Template => None,
@@ -91,7 +91,7 @@ impl VersionField {
     }
 
     /// Its path in `spec`, for a message: `spec.facades[1].image`.
-    pub(crate) fn path_in(&self, spec: &Value) -> String {
+    pub fn path_in(&self, spec: &Value) -> String {
         format!("spec.{}", self.path.replace("[]", &format!("[{}]", primary_facade(spec).unwrap_or(0))))
     }
 

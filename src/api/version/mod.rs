@@ -4,14 +4,14 @@
 //! [`Version::changes`] the only comparison. `content` has what the pods get from other objects.
 //! `title` is for people, and is never compared.
 
-pub(crate) mod content;
+pub mod content;
 mod edit;
 mod fields;
 mod pod_template;
 mod secrecy;
 #[cfg(test)]
 mod tests;
-pub(crate) mod title;
+pub mod title;
 mod with_content;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -27,9 +27,9 @@ use crate::ids::Digest;
 use crate::object::{Object, short_hash};
 
 pub use edit::OnEdit;
-pub(crate) use edit::{Edit, SkippedEdit, annotate_pods, has_steps, maintains_stable, skipped_edit};
-pub(crate) use fields::{ACCOUNT, FIELDS, PACK, PROVIDERS, REGISTRY, VersionField, WORKLOAD_IMAGE, WORKLOAD_TEMPLATE};
-pub(crate) use secrecy::{without_data, without_pod_values};
+pub use edit::{Edit, SkippedEdit, annotate_pods, has_steps, maintains_stable, skipped_edit};
+pub use fields::{ACCOUNT, FIELDS, PACK, PROVIDERS, REGISTRY, VersionField, WORKLOAD_IMAGE, WORKLOAD_TEMPLATE};
+pub use secrecy::{without_data, without_pod_values};
 
 /// The key of the pods in a stored version. The other keys are those of 0.1.0.
 const PODS: &str = "pods";
@@ -43,7 +43,7 @@ const LAYOUT: &str = "layout";
 /// A version of an agent, as a manifest writes it. `==` compares the stored form: to compare what
 /// runs, use [`Self::is_same`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Version {
+pub struct Version {
     /// The references that are set, by their path.
     references: Map<String, Value>,
     pods: Pods,
@@ -64,12 +64,12 @@ enum Pods {
 
 impl Version {
     /// The references in a spec, with any pods.
-    pub(crate) fn references_of(spec: &Value) -> Self {
+    pub fn references_of(spec: &Value) -> Self {
         Self { references: read_fields(spec, |field| field.in_candidate().is_some()), ..Self::default() }
     }
 
     /// All fields in a spec.
-    pub(crate) fn whole_of(spec: &Value) -> Self {
+    pub fn whole_of(spec: &Value) -> Self {
         let mut pods = read_fields(spec, |field| field.in_candidate().is_none());
         let layout = match kind_in(spec).pods(spec) {
             PodSource::Omnia => primary_facade(spec).map_or("", |i| facade_type(&spec["facades"][i])),
@@ -82,12 +82,12 @@ impl Version {
 
     /// The version in the spec of an agent. The pods are part of it if their edits are rolled out,
     /// and so is the content that the agent is annotated with.
-    pub(crate) fn of(agent: &Object) -> Self {
+    pub fn of(agent: &Object) -> Self {
         Self::as_rolled_out(agent.spec(), OnEdit::of(agent)).with_content(VersionContent::of(agent))
     }
 
     /// The fields in a spec that make a version with this `on_edit`.
-    pub(crate) fn as_rolled_out(spec: &Value, on_edit: OnEdit) -> Self {
+    pub fn as_rolled_out(spec: &Value, on_edit: OnEdit) -> Self {
         match on_edit {
             OnEdit::RolloutAll => Self::whole_of(spec),
             OnEdit::Rollout | OnEdit::Apply => Self::references_of(spec),
@@ -95,7 +95,7 @@ impl Version {
     }
 
     /// Reads what [`Self::to_value`] has written.
-    pub(crate) fn read(stored: &Value) -> Self {
+    pub fn read(stored: &Value) -> Self {
         let pods = match stored.get(PODS) {
             Some(Value::String(digest)) => Pods::Digest(digest.clone()),
             Some(Value::Object(fields)) => Pods::Fields(fields.clone()),
@@ -106,7 +106,7 @@ impl Version {
     }
 
     /// The version as states and annotations have it.
-    pub(crate) fn to_value(&self) -> Value {
+    pub fn to_value(&self) -> Value {
         let mut stored = self.references.clone();
         match &self.pods {
             Pods::Any => {}
@@ -118,7 +118,7 @@ impl Version {
     }
 
     /// This version with the overrides of a `spec.rollout.candidate`.
-    pub(crate) fn with_candidate(mut self, candidate: &Value) -> Self {
+    pub fn with_candidate(mut self, candidate: &Value) -> Self {
         let overrides = FIELDS.iter().filter_map(|field| Some((field, normal(candidate.get(field.in_candidate()?)?)?)));
         self.references.extend(overrides.map(|(field, value)| (field.path.to_owned(), value)));
         self
@@ -126,23 +126,23 @@ impl Version {
 
     /// The `spec.rollout.candidate` that gives `stable` the references of this version. It cannot
     /// remove one.
-    pub(crate) fn as_candidate(&self, stable: &Self, namespace: &str) -> Value {
+    pub fn as_candidate(&self, stable: &Self, namespace: &str) -> Value {
         let changes = self.changes(stable, namespace).into_iter();
         changes.filter_map(|field| Some((field.in_candidate()?, self.get(field)?.clone()))).collect()
     }
 
     /// This version with the pods of `other`.
-    pub(crate) fn with_pods_of(self, other: &Self) -> Self {
+    pub fn with_pods_of(self, other: &Self) -> Self {
         Self { pods: other.pods.clone(), ..self }
     }
 
     /// This version, with the pods of `spec` unless it has its own.
-    pub(crate) fn or_pods_in(self, spec: &Value) -> Self {
+    pub fn or_pods_in(self, spec: &Value) -> Self {
         if self.has_pod_fields() { self } else { self.with_pods_of(&Self::whole_of(spec)) }
     }
 
     /// The images that it sets.
-    pub(crate) fn images(&self) -> impl Iterator<Item = &str> {
+    pub fn images(&self) -> impl Iterator<Item = &str> {
         FIELDS
             .iter()
             .filter(|field| field.kind == fields::FieldKind::Image)
@@ -150,23 +150,23 @@ impl Version {
     }
 
     /// This version with any pods and any content.
-    pub(crate) fn without_pods(self) -> Self {
+    pub fn without_pods(self) -> Self {
         Self { pods: Pods::Any, content: None, ..self }
     }
 
     /// This version with only the digest of its pods.
-    pub(crate) fn without_values(self) -> Self {
+    pub fn without_values(self) -> Self {
         Self { pods: self.pods_digest().map_or(Pods::Any, Pods::Digest), ..self }
     }
 
     /// This version without the references that `other` lacks.
-    pub(crate) fn without_removed(mut self, other: &Self) -> Self {
+    pub fn without_removed(mut self, other: &Self) -> Self {
         self.references.retain(|path, _| other.references.contains_key(path));
         self
     }
 
     /// This version with the version of the PromptPack that its reference selects.
-    pub(crate) fn pinned_to(mut self, pack_version: Option<&str>) -> Self {
+    pub fn pinned_to(mut self, pack_version: Option<&str>) -> Self {
         if let (Some(Value::Object(pack)), Some(version)) = (self.references.get_mut(PACK.path), pack_version) {
             pack.remove("track");
             pack.insert("version".to_owned(), version.into());
@@ -175,7 +175,7 @@ impl Version {
     }
 
     /// Gives the spec of `agent` these fields of the version.
-    pub(crate) fn write<'f>(&self, agent: &mut Object, fields: impl IntoIterator<Item = &'f VersionField>) {
+    pub fn write<'f>(&self, agent: &mut Object, fields: impl IntoIterator<Item = &'f VersionField>) {
         let spec = agent.fields_mut().entry("spec").or_insert_with(|| Map::new().into());
         for field in fields.into_iter().filter(|field| field.in_candidate().is_some() || self.has_pod_fields()) {
             if field.get(spec).and_then(normal).as_ref() != self.get(field) {
@@ -185,7 +185,7 @@ impl Version {
     }
 
     /// The value of a field, if it is set and known.
-    pub(crate) fn get(&self, field: &VersionField) -> Option<&Value> {
+    pub fn get(&self, field: &VersionField) -> Option<&Value> {
         match (field.in_candidate(), &self.pods) {
             (Some(_), _) => self.references.get(field.path),
             (None, Pods::Fields(fields)) => fields.get(field.path),
@@ -194,24 +194,24 @@ impl Version {
     }
 
     /// The entries of `providers`.
-    pub(crate) fn providers(&self) -> &[Value] {
+    pub fn providers(&self) -> &[Value] {
         self.get(PROVIDERS).and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default()
     }
 
-    pub(crate) fn pack_ref(&self) -> PromptPackRef {
+    pub fn pack_ref(&self) -> PromptPackRef {
         SpecReader::default().pack_ref("", self.get(PACK).unwrap_or(&Value::Null))
     }
 
-    pub(crate) fn provider_refs(&self) -> Vec<ProviderRef> {
+    pub fn provider_refs(&self) -> Vec<ProviderRef> {
         SpecReader::default().provider_refs("", self.get(PROVIDERS))
     }
 
-    pub(crate) fn registry_ref(&self) -> Option<ToolRegistryRef> {
+    pub fn registry_ref(&self) -> Option<ToolRegistryRef> {
         SpecReader::default().registry_ref("", self.get(REGISTRY))
     }
 
     /// Whether all references can be read.
-    pub(crate) fn is_valid(&self) -> bool {
+    pub fn is_valid(&self) -> bool {
         let mut reader = SpecReader::default();
         if self.get(WORKLOAD_IMAGE).is_none() {
             reader.pack_ref("", self.get(PACK).unwrap_or(&Value::Null));
@@ -222,23 +222,23 @@ impl Version {
     }
 
     /// Whether the pods are part of this version.
-    pub(crate) fn has_pods(&self) -> bool {
+    pub fn has_pods(&self) -> bool {
         !matches!(self.pods, Pods::Any)
     }
 
     /// Whether the fields of its pods are known, and not only their digest.
-    pub(crate) fn has_pod_fields(&self) -> bool {
+    pub fn has_pod_fields(&self) -> bool {
         matches!(self.pods, Pods::Fields(_))
     }
 
     /// Whether one spec can run the pods of both versions. They share its facades, so they need the
     /// same containers.
-    pub(crate) fn can_run_beside(&self, other: &Self) -> bool {
+    pub fn can_run_beside(&self, other: &Self) -> bool {
         matches!((&self.pods, &other.pods), (Pods::Fields(a), Pods::Fields(b)) if a.get(LAYOUT) == b.get(LAYOUT))
     }
 
     /// The fields that are known to differ from `other`. `namespace` is that of the agent.
-    pub(crate) fn changes(&self, other: &Self, namespace: &str) -> Vec<&'static VersionField> {
+    pub fn changes(&self, other: &Self, namespace: &str) -> Vec<&'static VersionField> {
         let are_pods_known = self.has_pod_fields() && other.has_pod_fields();
         let differs = |field: &&VersionField| match field.in_candidate() {
             _ if self.get(field) == other.get(field) => false,
@@ -249,12 +249,12 @@ impl Version {
     }
 
     /// Whether both are the same version.
-    pub(crate) fn is_same(&self, other: &Self, namespace: &str) -> bool {
+    pub fn is_same(&self, other: &Self, namespace: &str) -> bool {
         self.has_pods_of(other) && self.changes(other, namespace).is_empty() && self.has_content_of(other, namespace)
     }
 
     /// Whether nothing is known to differ in the pods.
-    pub(crate) fn has_pods_of(&self, other: &Self) -> bool {
+    pub fn has_pods_of(&self, other: &Self) -> bool {
         match (&self.pods, &other.pods) {
             (Pods::Any, _) | (_, Pods::Any) => true,
             (Pods::Fields(a), Pods::Fields(b)) => a == b,
@@ -263,13 +263,13 @@ impl Version {
     }
 
     /// Whether both versions have the same values in these fields.
-    pub(crate) fn agrees_with(&self, other: &Self, fields: &[&VersionField], namespace: &str) -> bool {
+    pub fn agrees_with(&self, other: &Self, fields: &[&VersionField], namespace: &str) -> bool {
         !self.changes(other, namespace).iter().any(|field| fields.contains(field))
     }
 
     /// Identifies a version whose PromptPack is [pinned](Self::pinned_to). It is recorded in the
     /// cluster, so it must not change between versions of Serin.
-    pub(crate) fn digest(&self, namespace: &str) -> Digest {
+    pub fn digest(&self, namespace: &str) -> Digest {
         let PromptPackRef { name, version, track } = self.pack_ref();
         let mut content = json!({
             "pack": name,
@@ -289,7 +289,7 @@ impl Version {
     }
 
     /// [`Self::digest`], unless it depends on the PromptPacks in a cluster.
-    pub(crate) fn known_digest(&self, namespace: &str) -> Option<Digest> {
+    pub fn known_digest(&self, namespace: &str) -> Option<Digest> {
         self.pack_ref().version.map(|_| self.digest(namespace))
     }
 

@@ -12,13 +12,13 @@ use crate::object::fields::changed_leaves;
 
 impl Version {
     /// Null without a `workloadRef`, or if only the digest of the pods is known.
-    pub(crate) fn pod_template(&self) -> Value {
+    pub fn pod_template(&self) -> Value {
         let template = self.get(WORKLOAD_TEMPLATE).cloned().unwrap_or_default();
         join_image(template, self.get(WORKLOAD_IMAGE).and_then(Value::as_str))
     }
 
     /// This version with a `change` of its template.
-    pub(crate) fn with_pod_template(&self, change: impl FnOnce(&mut Value)) -> Self {
+    pub fn with_pod_template(&self, change: impl FnOnce(&mut Value)) -> Self {
         let mut version = self.clone();
         let mut template = self.pod_template();
         if let Pods::Fields(fields) = &mut version.pods
@@ -32,19 +32,19 @@ impl Version {
     }
 
     /// This version without the digests of the tags that float in another `template`.
-    pub(crate) fn with_tags_of(&self, template: &Value) -> Self {
+    pub fn with_tags_of(&self, template: &Value) -> Self {
         let tags = floating_tags(template);
         self.with_pod_template(|own| ImagePins::written_in(own).filtered(|tag| tags.contains(tag)).unpin(own))
     }
 
     /// Whether a checksum annotation shows that a Secret differs from `other`.
-    pub(crate) fn has_other_secrets(&self, other: &Self) -> bool {
+    pub fn has_other_secrets(&self, other: &Self) -> bool {
         let changes = changed_leaves(&other.pod_template(), &self.pod_template());
         changes.keys().filter_map(|path| checksum_at(path)).any(|name| name.contains("secret"))
     }
 
     /// A digest that neither a restart nor a moved tag changes.
-    pub(crate) fn unresolved_digest(&self, namespace: &str) -> Digest {
+    pub fn unresolved_digest(&self, namespace: &str) -> Digest {
         let unresolved = self.with_pod_template(|template| {
             RestartMarkers::remove_from(template);
             ImagePins::written_in(template).unpin(template);
@@ -53,7 +53,7 @@ impl Version {
     }
 
     /// The images of its pods that the `other` version lacks.
-    pub(crate) fn images_not_in(&self, other: &Self) -> BTreeSet<String> {
+    pub fn images_not_in(&self, other: &Self) -> BTreeSet<String> {
         let images = |version: &Self| {
             let template = version.pod_template();
             let named = containers(&template).filter_map(|(_, container)| container["image"].as_str());

@@ -15,7 +15,7 @@ use crate::object::fields::changed_leaves;
 const MIN_CHARS: usize = 6;
 
 /// `text` without the variables, arguments and annotations of both versions of a followed `agent`.
-pub(crate) fn without_pod_values(agent: &Object, text: &str) -> String {
+pub fn without_pod_values(agent: &Object, text: &str) -> String {
     if VersionSource::of(agent) == VersionSource::Git {
         return text.to_owned();
     }
@@ -29,7 +29,7 @@ pub(crate) fn without_pod_values(agent: &Object, text: &str) -> String {
 }
 
 /// `text` without the values of a ConfigMap.
-pub(crate) fn without_data(config_map: &Object, text: &str) -> String {
+pub fn without_data(config_map: &Object, text: &str) -> String {
     let maps = ["/data", "/binaryData"].into_iter().filter_map(|field| config_map.at(field)?.as_object());
     hide(text, maps.flat_map(|map| map.values().filter_map(Value::as_str)))
 }

@@ -23,7 +23,7 @@ const MAX_OBJECTS: usize = 3;
 
 impl Version {
     /// Its pack, such as `support 1.0.0`. Without one, its image, such as `image bot:1.3`.
-    pub(crate) fn name(&self) -> String {
+    pub fn name(&self) -> String {
         match (self.get(PACK), self.workload_image()) {
             (Some(_), _) => self.pack_ref().to_string(),
             (None, Some(image)) => format!("image {image}"),
@@ -32,13 +32,13 @@ impl Version {
     }
 
     /// The image of the Deployment of a `workloadRef`, such as `bot:1.3`.
-    pub(crate) fn workload_image(&self) -> Option<String> {
+    pub fn workload_image(&self) -> Option<String> {
         self.get(WORKLOAD_IMAGE).map(|image| Image::of(image).short())
     }
 
     /// What this version changes in `stable`, such as `support 2.0.0`, `image bot:1.4 (was 1.3)`,
     /// `prompt.md edited` or `support 1.0.0 with other providers and variables`.
-    pub(crate) fn title(&self, stable: &Self, namespace: &str) -> String {
+    pub fn title(&self, stable: &Self, namespace: &str) -> String {
         let stable = &stable.with_tags_of(&self.pod_template());
         let content = self.content_changes(stable, namespace);
         let mut renamed = stable.with_names_after(&content);
@@ -79,7 +79,7 @@ impl Version {
 
     /// What a Deployment gets back when it returns from `failed` to this version, such as
     /// `image bot:1.3`. It has to fit into the subject of a commit.
-    pub(crate) fn restored_from(&self, failed: &Self, namespace: &str) -> String {
+    pub fn restored_from(&self, failed: &Self, namespace: &str) -> String {
         let content = failed.content_changes(self, namespace);
         let names = Vec::from_iter(content.iter().map(|change| without_hash(&change.before.name)));
         match (self.with_tags_of(&failed.pod_template()).other_image(failed), &names[..]) {
@@ -92,7 +92,7 @@ impl Version {
     }
 
     /// This version as stable beside `candidate`, such as `support 1.0.0` or `image bot:1.3`.
-    pub(crate) fn title_beside(&self, candidate: &Self, namespace: &str) -> String {
+    pub fn title_beside(&self, candidate: &Self, namespace: &str) -> String {
         match self.other_image(candidate) {
             None => {
                 let changes = candidate.content_changes(self, namespace);
@@ -106,7 +106,7 @@ impl Version {
 
     /// How the pods differ from those of `before`, such as `image bot:1.4 (was 1.3) and
     /// spec.runtime.extraEnv`. `None`: they do not.
-    pub(crate) fn changes_of_pods(&self, before: &Self) -> Option<String> {
+    pub fn changes_of_pods(&self, before: &Self) -> Option<String> {
         let describe = |field: &VersionField| match field.kind {
             FieldKind::Reference { .. } => None,
             FieldKind::Image => Some(self.image_change(before, field)),
@@ -117,12 +117,12 @@ impl Version {
     }
 
     /// The first image that `other` does not have, such as `bot:1.4`.
-    pub(crate) fn other_image(&self, other: &Self) -> Option<String> {
+    pub fn other_image(&self, other: &Self) -> Option<String> {
         images(&self.changes(other, "")).find_map(|field| self.get(field)).map(|image| Image::of(image).short())
     }
 
     /// The first image or content that differs from `stable`, such as `bot:1.4` or `small-2`.
-    pub(crate) fn first_difference(&self, stable: &Self, namespace: &str) -> Option<String> {
+    pub fn first_difference(&self, stable: &Self, namespace: &str) -> Option<String> {
         self.other_image(&stable.with_tags_of(&self.pod_template())).or_else(|| {
             let change = self.content_changes(stable, namespace).into_iter().next()?;
             Some(change.models().map_or_else(|| change.describe(), |[_, new]| new))
@@ -154,7 +154,7 @@ impl Version {
 
 impl ContentChange<'_> {
     /// Such as `model small-2 (was small-1)` or `prompt.md edited`.
-    pub(crate) fn describe(&self) -> String {
+    pub fn describe(&self) -> String {
         let ObjectKey { kind, name, .. } = self.before.key();
         let object = format!("{} {}", kind.kind, shorten(without_hash(&name), MAX_NAME));
         let Some(after) = self.after else {
@@ -189,7 +189,7 @@ fn images<'a>(fields: &'a [&'static VersionField]) -> impl Iterator<Item = &'sta
 }
 
 /// Whether different edits can have this title or label, because it does not say what is new.
-pub(crate) fn is_vague(title: &str) -> bool {
+pub fn is_vague(title: &str) -> bool {
     let names_same_image = title.starts_with("image ") && title.contains(" with ") && !title.contains(" (was ");
     title.contains(" edited") || names_same_image
 }

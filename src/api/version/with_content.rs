@@ -8,27 +8,27 @@ use crate::object::{Kind, Object, ObjectKey};
 
 impl Version {
     /// This version with other content. Without any, it is the same version with all content.
-    pub(crate) fn with_content(self, content: Option<VersionContent>) -> Self {
+    pub fn with_content(self, content: Option<VersionContent>) -> Self {
         Self { content, ..self }
     }
 
     /// Its content, which may have more objects than it names.
-    pub(crate) fn content(&self) -> Option<&VersionContent> {
+    pub fn content(&self) -> Option<&VersionContent> {
         self.content.as_ref()
     }
 
     /// The files of its pack.
-    pub(crate) fn pack_content(&self) -> Option<&ContentItem> {
+    pub fn pack_content(&self) -> Option<&ContentItem> {
         self.content.as_ref()?.of_pack(&self.pack_ref())
     }
 
     /// The content of an object that it names.
-    pub(crate) fn content_of(&self, key: &ObjectKey) -> Option<&ContentItem> {
+    pub fn content_of(&self, key: &ObjectKey) -> Option<&ContentItem> {
         self.content.as_ref()?.of_object(key)
     }
 
     /// The content of all objects that it names, in an order that does not depend on the spec.
-    pub(crate) fn used_content(&self, namespace: &str) -> Vec<&ContentItem> {
+    pub fn used_content(&self, namespace: &str) -> Vec<&ContentItem> {
         let Some(content) = &self.content else { return Vec::new() };
         let named = self.named_objects(namespace);
         let named = named.iter().filter_map(|key| content.of_object(key));
@@ -36,7 +36,7 @@ impl Version {
     }
 
     /// This version without the content of objects that only another version names.
-    pub(crate) fn with_used_content(self, namespace: &str) -> Self {
+    pub fn with_used_content(self, namespace: &str) -> Self {
         let used =
             self.content.as_ref().map(|_| VersionContent::new(self.used_content(namespace).into_iter().cloned()));
         self.with_content(used)
@@ -56,14 +56,14 @@ impl Version {
     }
 
     /// Whether nothing is known to differ in the content.
-    pub(crate) fn has_content_of(&self, other: &Self, namespace: &str) -> bool {
+    pub fn has_content_of(&self, other: &Self, namespace: &str) -> bool {
         self.content.is_none()
             || other.content.is_none()
             || self.content_identity(namespace) == other.content_identity(namespace)
     }
 
     /// The objects that both versions name, and that have other content than in `before`.
-    pub(crate) fn content_changes<'a>(&'a self, before: &'a Self, namespace: &str) -> Vec<ContentChange<'a>> {
+    pub fn content_changes<'a>(&'a self, before: &'a Self, namespace: &str) -> Vec<ContentChange<'a>> {
         let Some((old, new)) = before.content.as_ref().zip(self.content.as_ref()) else { return Vec::new() };
         let pack = before.pack_content().filter(|_| self.agrees_with(before, &[PACK], namespace));
         let pack = pack.map(|before| ContentChange { before, after: self.pack_content() });
@@ -84,7 +84,7 @@ impl Version {
     }
 
     /// Gives each reference of `agent` to the content of this version the name of its copy.
-    pub(crate) fn name_copies(&self, agent: &mut Object) {
+    pub fn name_copies(&self, agent: &mut Object) {
         for reference in references_to_content(agent) {
             if let Some(item) = self.content_of(&reference.key) {
                 reference.rename(agent, item.copy_key().name);
@@ -95,7 +95,7 @@ impl Version {
 
 impl VersionContent {
     /// The content of all versions in an agent: of its spec, of its candidate and of its edit.
-    pub(crate) fn of_all_versions(agent: &Object) -> Vec<ContentItem> {
+    pub fn of_all_versions(agent: &Object) -> Vec<ContentItem> {
         let Some(content) = Self::of(agent) else { return Vec::new() };
         let of_edit = Edit::of(agent).and_then(|edit| edit.version.content).unwrap_or_default();
         Self::new(content.items.into_iter().chain(of_edit.items)).items
@@ -103,13 +103,13 @@ impl VersionContent {
 
     /// What `stable` keeps of its `proven` content, if git has this content. An object that it has
     /// not read from a copy has reached its pods already.
-    pub(crate) fn kept_by(&self, stable: &Object, proven: Option<&Self>) -> Self {
+    pub fn kept_by(&self, stable: &Object, proven: Option<&Self>) -> Self {
         let references = ContentRef::all_of(stable).into_iter().filter(|it| !self.applied.contains(&it.to_string()));
         Self::new(references.filter_map(|it| proven.and_then(|old| old.find(&it)).or_else(|| self.find(&it)).cloned()))
     }
 
     /// The same with the `last` known content of the objects that git cannot tell about.
-    pub(crate) fn or_last(mut self, agent: &Object, last: &[Self]) -> Self {
+    pub fn or_last(mut self, agent: &Object, last: &[Self]) -> Self {
         for reference in ContentRef::all_of(agent) {
             let is_unknown = self.unknown.contains(&reference.to_string());
             if let Some(item) = last.iter().filter(|_| is_unknown).find_map(|content| content.find(&reference)) {

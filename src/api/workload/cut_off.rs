@@ -11,7 +11,7 @@ const PROBES: [&str; 3] = ["readinessProbe", "livenessProbe", "startupProbe"];
 
 /// Why a Service cannot send requests to some pods.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum CutOff {
+pub enum CutOff {
     Selector,
     /// It targets this named port, so the pods are no endpoints.
     PortName(String),
@@ -21,7 +21,7 @@ pub(crate) enum CutOff {
 
 impl Workload<'_> {
     /// Why its Service cannot reach the pods of a live `template` of Serin.
-    pub(crate) fn cuts_off(self, template: &Value) -> Option<CutOff> {
+    pub fn cuts_off(self, template: &Value) -> Option<CutOff> {
         if template.is_null() {
             return None;
         }

@@ -11,7 +11,7 @@ use crate::object::Object;
 const DEFAULT_PROGRESS_DEADLINE: SignedDuration = SignedDuration::from_secs(600);
 
 /// How long the number of available candidate pods of `agent` may stay too small without growing.
-pub(crate) fn progress_deadline(agent: &Object) -> SignedDuration {
+pub fn progress_deadline(agent: &Object) -> SignedDuration {
     // Kubernetes only reports a missed deadline, while Serin reverts. So only a longer one counts.
     let of_deployment =
         pod_source(agent).template().and_then(|it| it.deployment_spec()["progressDeadlineSeconds"].as_i64());

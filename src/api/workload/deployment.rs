@@ -14,10 +14,10 @@ use crate::api::reader::SpecReader;
 use crate::object::{Kind, LabelSelector, Object, ObjectKey, non_null};
 
 /// The field of the spec that Serin fills.
-pub(crate) const WORKLOAD: &str = "workload";
+pub const WORKLOAD: &str = "workload";
 
 /// The kinds of the objects that a `workloadRef` brings with it.
-pub(crate) const WORKLOAD_KINDS: [Kind; 5] = [
+pub const WORKLOAD_KINDS: [Kind; 5] = [
     Kind::DEPLOYMENT,
     Kind::SERVICE,
     Kind::HORIZONTAL_POD_AUTOSCALER,
@@ -25,20 +25,20 @@ pub(crate) const WORKLOAD_KINDS: [Kind; 5] = [
     Kind::POD_DISRUPTION_BUDGET,
 ];
 
-pub(crate) const AUTOSCALER_KINDS: [Kind; 2] = [Kind::HORIZONTAL_POD_AUTOSCALER, Kind::SCALED_OBJECT];
+pub const AUTOSCALER_KINDS: [Kind; 2] = [Kind::HORIZONTAL_POD_AUTOSCALER, Kind::SCALED_OBJECT];
 
 /// The autoscalers and the PodDisruptionBudget of an agent.
-pub(crate) const SCALING_KINDS: [Kind; 3] =
+pub const SCALING_KINDS: [Kind; 3] =
     [Kind::HORIZONTAL_POD_AUTOSCALER, Kind::SCALED_OBJECT, Kind::POD_DISRUPTION_BUDGET];
 
 /// The JSON pointer to [`WORKLOAD_LABEL`], which names the agent of an object. Watches index it.
-pub(crate) const AGENT_OF_PART: &str = "/metadata/labels/serin.dev~1agent";
+pub const AGENT_OF_PART: &str = "/metadata/labels/serin.dev~1agent";
 
 /// The JSON pointer to the name of the object that an autoscaler scales. Watches index it.
-pub(crate) const SCALED_NAME: &str = "/spec/scaleTargetRef/name";
+pub const SCALED_NAME: &str = "/spec/scaleTargetRef/name";
 
 /// The JSON pointer to the `managed-by` label of the pods of a Deployment.
-pub(crate) const MANAGER_OF_PODS: &str = "/spec/template/metadata/labels/app.kubernetes.io~1managed-by";
+pub const MANAGER_OF_PODS: &str = "/spec/template/metadata/labels/app.kubernetes.io~1managed-by";
 
 pub(super) struct AdoptedDeployment;
 
@@ -90,7 +90,7 @@ impl WorkloadKind for AdoptedDeployment {
 }
 
 /// The name of the Deployment that `autoscaler` scales.
-pub(crate) fn scaled_deployment(autoscaler: &Object) -> Option<&str> {
+pub fn scaled_deployment(autoscaler: &Object) -> Option<&str> {
     let target = &autoscaler.spec()["scaleTargetRef"];
     // KEDA has a default, and accepts any case.
     let kind = target["kind"].as_str().or(autoscaler.is_of(&Kind::SCALED_OBJECT).then_some("Deployment"))?;
@@ -99,7 +99,7 @@ pub(crate) fn scaled_deployment(autoscaler: &Object) -> Option<&str> {
 
 /// A read-only view of `spec.workload`.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Workload<'a>(&'a Value);
+pub struct Workload<'a>(&'a Value);
 
 impl<'a> Workload<'a> {
     fn in_spec(spec: &'a Value) -> Option<Self> {
@@ -107,7 +107,7 @@ impl<'a> Workload<'a> {
     }
 
     /// The value of `spec.workload`. `port` is the one of the Service that users call.
-    pub(crate) fn value(deployment: &Object, others: &[&Object], port: &Value) -> Value {
+    pub fn value(deployment: &Object, others: &[&Object], port: &Value) -> Value {
         let mut agent = as_agent(deployment);
         let mut rest = deployment.clone();
         rest.merge(&json!({"spec": {"template": null}}));
@@ -119,27 +119,27 @@ impl<'a> Workload<'a> {
     }
 
     /// The image of the [`main_container`].
-    pub(crate) fn image(self) -> Option<&'a str> {
+    pub fn image(self) -> Option<&'a str> {
         self.0["image"].as_str()
     }
 
     /// The template of the pods, as the Deployment in git has it.
-    pub(crate) fn template(self) -> Value {
+    pub fn template(self) -> Value {
         join_image(self.0["template"].clone(), self.image())
     }
 
     /// The spec of the Deployment, without its template.
-    pub(crate) fn deployment_spec(self) -> &'a Value {
+    pub fn deployment_spec(self) -> &'a Value {
         self.part(&Kind::DEPLOYMENT).map_or(&Value::Null, |it| &it["spec"])
     }
 
     /// The first of its objects of a kind. The Deployment lacks its template.
-    pub(crate) fn part(self, kind: &Kind) -> Option<&'a Value> {
+    pub fn part(self, kind: &Kind) -> Option<&'a Value> {
         self.0["objects"].as_array()?.iter().find(|object| object["kind"] == *kind.kind)
     }
 
     /// All its objects as git has them. A spec that is not from git cannot bring other kinds.
-    pub(crate) fn objects(self, namespace: &str) -> Vec<Object> {
+    pub fn objects(self, namespace: &str) -> Vec<Object> {
         let written = self.0["objects"].as_array().into_iter().flatten();
         let objects = written.filter_map(|object| Object::from_value(object.clone()).ok());
         let complete = |mut object: Object| {
@@ -153,17 +153,17 @@ impl<'a> Workload<'a> {
     }
 
     /// The port of the Service that users call.
-    pub(crate) fn port(self) -> Option<u16> {
+    pub fn port(self) -> Option<u16> {
         self.0["port"].as_u64()?.try_into().ok()
     }
 
     /// Whether its Service selects its pods.
-    pub(crate) fn is_selected(self) -> bool {
+    pub fn is_selected(self) -> bool {
         self.selects(&self.0["template"])
     }
 
     /// Like [`Self::cuts_off`], but checks this `service` instead of the one in the spec.
-    pub(crate) fn cuts_off_with(self, service: &Object, template: &Value) -> Option<CutOff> {
+    pub fn cuts_off_with(self, service: &Object, template: &Value) -> Option<CutOff> {
         Workload(&json!({"objects": [service.fields()], "port": self.0["port"]})).cuts_off(template)
     }
 
@@ -173,12 +173,12 @@ impl<'a> Workload<'a> {
     }
 
     /// The port of the pods behind [`Self::port`].
-    pub(crate) fn target_port(self) -> Option<u64> {
+    pub fn target_port(self) -> Option<u64> {
         self.target_of(self.service_port()?)
     }
 
     /// The port of the pods behind a `port` of any Service.
-    pub(crate) fn target_of(self, port: &Value) -> Option<u64> {
+    pub fn target_of(self, port: &Value) -> Option<u64> {
         let target = written_target(port)?;
         target.as_str().map_or(target.as_u64(), |name| self.port_named(name))
     }
@@ -194,7 +194,7 @@ impl<'a> Workload<'a> {
     }
 
     /// The number of a named port of the pods.
-    pub(crate) fn port_named(self, name: &str) -> Option<u64> {
+    pub fn port_named(self, name: &str) -> Option<u64> {
         let mut declared = containers(&self.0["template"]).filter_map(|(_, it)| it["ports"].as_array()).flatten();
         declared.find(|declared| declared["name"] == name)?["containerPort"].as_u64()
     }
@@ -205,7 +205,7 @@ fn written_target(port: &Value) -> Option<&Value> {
 }
 
 /// `agent` with the pods of `deployment`. The image has a field of its own, so that titles show it.
-pub(crate) fn with_pods_of(agent: &Object, deployment: &Object) -> Object {
+pub fn with_pods_of(agent: &Object, deployment: &Object) -> Object {
     let (mut agent, mut template) = (agent.clone(), deployment.spec()["template"].clone());
     let image = take_image(&mut template);
     agent.set(&["spec", WORKLOAD, "image"], image);
@@ -214,13 +214,13 @@ pub(crate) fn with_pods_of(agent: &Object, deployment: &Object) -> Object {
 }
 
 /// Removes the image of the [`main_container`] from a template.
-pub(crate) fn take_image(template: &mut Value) -> Option<Value> {
+pub fn take_image(template: &mut Value) -> Option<Value> {
     let main = main_container(template);
     template.pointer_mut(&main)?.as_object_mut()?.remove("image")
 }
 
 /// Undoes [`take_image`].
-pub(crate) fn join_image(mut template: Value, image: Option<&str>) -> Value {
+pub fn join_image(mut template: Value, image: Option<&str>) -> Value {
     let main = main_container(&template);
     if let Some(Value::Object(main)) = template.pointer_mut(&main) {
         main.extend(image.map(|image| ("image".to_owned(), image.into())));
@@ -229,14 +229,14 @@ pub(crate) fn join_image(mut template: Value, image: Option<&str>) -> Value {
 }
 
 /// An agent that has only the pods of a Deployment.
-pub(crate) fn as_agent(deployment: &Object) -> Object {
+pub fn as_agent(deployment: &Object) -> Object {
     let mut agent = Object::bare(&ObjectKey::agent(&deployment.agent_key()));
     agent.set(&["spec", "workloadRef", "name"], deployment.name());
     with_pods_of(&agent, deployment)
 }
 
 /// `deployment` with the pods of `agent`.
-pub(crate) fn with_template_of(deployment: &Object, agent: &Object) -> Object {
+pub fn with_template_of(deployment: &Object, agent: &Object) -> Object {
     let mut deployment = deployment.clone();
     Workload::in_spec(agent.spec()).into_iter().for_each(|it| deployment.set(&["spec", "template"], it.template()));
     deployment

@@ -13,24 +13,24 @@ use crate::object::{ImageRef, Object};
 
 /// The digest of each tag, such as `sha256:1f` for `bot:latest`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ImagePins(BTreeMap<String, String>);
+pub struct ImagePins(BTreeMap<String, String>);
 
 /// Two digests for one tag.
-pub(crate) struct DigestDifference<'a> {
-    pub(crate) tag: &'a str,
-    pub(crate) own: &'a str,
-    pub(crate) other: &'a str,
+pub struct DigestDifference<'a> {
+    pub tag: &'a str,
+    pub own: &'a str,
+    pub other: &'a str,
 }
 
 impl ImagePins {
     /// The digests in the image references of a template.
-    pub(crate) fn written_in(template: &Value) -> Self {
+    pub fn written_in(template: &Value) -> Self {
         let pinned = containers(template).filter_map(|(_, container)| pulled_image(container)?.split_once('@'));
         Self(pinned.map(|(tag, digest)| (tag.to_owned(), digest.to_owned())).collect())
     }
 
     /// The digests that a `pod` of this template reports for its floating tags.
-    pub(crate) fn reported_by(pod: &Object, template: &Value) -> Self {
+    pub fn reported_by(pod: &Object, template: &Value) -> Self {
         let reported = |container: &Value| {
             let tag = floating_tag(container)?;
             let id = ImageRef::parse(image_id(pod, container)?);
@@ -43,7 +43,7 @@ impl ImagePins {
     }
 
     /// The digests that the spec of a `pod` names for the floating tags of this template.
-    pub(crate) fn requested_by(pod: &Object, template: &Value) -> Self {
+    pub fn requested_by(pod: &Object, template: &Value) -> Self {
         let pod = json!({"spec": pod.spec()});
         let requested = |container: &Value| {
             let (_, of_pod) = containers(&pod).find(|(_, of_pod)| of_pod["name"] == container["name"])?;
@@ -54,46 +54,46 @@ impl ImagePins {
     }
 
     /// Each tag with its digest.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
+    pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
         self.0.iter().map(|(tag, digest)| (tag.as_str(), digest.as_str()))
     }
 
-    pub(crate) fn get(&self, tag: &str) -> Option<&str> {
+    pub fn get(&self, tag: &str) -> Option<&str> {
         self.0.get(tag).map(String::as_str)
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    pub(crate) fn has(&self, tag: &str) -> bool {
+    pub fn has(&self, tag: &str) -> bool {
         self.0.contains_key(tag)
     }
 
     /// These digests, and those of `other` for the remaining tags.
-    pub(crate) fn or(self, mut other: Self) -> Self {
+    pub fn or(self, mut other: Self) -> Self {
         other.0.extend(self.0);
         other
     }
 
-    pub(crate) fn filtered(mut self, keeps_tag: impl Fn(&str) -> bool) -> Self {
+    pub fn filtered(mut self, keeps_tag: impl Fn(&str) -> bool) -> Self {
         self.0.retain(|tag, _| keeps_tag(tag));
         self
     }
 
     /// The tags for which `other` has another digest.
-    pub(crate) fn differences<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = DigestDifference<'a>> {
+    pub fn differences<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = DigestDifference<'a>> {
         let both = self.iter().filter_map(|(tag, own)| Some(DigestDifference { tag, own, other: other.get(tag)? }));
         both.filter(|digests| digests.own != digests.other)
     }
 
     /// Adds the digests to the floating tags of a template.
-    pub(crate) fn pin(&self, template: &mut Value) {
+    pub fn pin(&self, template: &mut Value) {
         replace_images(template, |image| Some(format!("{image}@{}", self.0.get(image)?)));
     }
 
     /// Removes any digest from these tags in a template.
-    pub(crate) fn unpin(&self, template: &mut Value) {
+    pub fn unpin(&self, template: &mut Value) {
         replace_images(template, |image| {
             let (tag, _) = image.split_once('@')?;
             self.has(tag).then(|| tag.to_owned())
@@ -101,13 +101,13 @@ impl ImagePins {
     }
 }
 
-pub(crate) fn floating_tags(template: &Value) -> BTreeSet<&str> {
+pub fn floating_tags(template: &Value) -> BTreeSet<&str> {
     containers(template).filter_map(|(_, container)| floating_tag(container)).collect()
 }
 
 /// The floating tags that are not built with the app, such as `busybox`. The app's own images are
 /// that of the main container, and those with the same tag in the same directory of a registry.
-pub(crate) fn helper_tags(template: &Value) -> BTreeSet<&str> {
+pub fn helper_tags(template: &Value) -> BTreeSet<&str> {
     let main = template.pointer(&main_container(template)).and_then(|main| main["image"].as_str());
     let main = ImageRef::parse(main.unwrap_or_default());
     let mut tags = floating_tags(template);
@@ -117,7 +117,7 @@ pub(crate) fn helper_tags(template: &Value) -> BTreeSet<&str> {
 
 /// The helpers that a release does not pull again. A team may release any image in the registry
 /// directory of a container that serves, so those are never among them.
-pub(crate) fn third_party_tags(template: &Value) -> BTreeSet<&str> {
+pub fn third_party_tags(template: &Value) -> BTreeSet<&str> {
     let directory_of = |image| build_of(ImageRef::parse(image)).0;
     let with_ports =
         containers(template).map(|(_, container)| container).filter(|container| !container["ports"][0].is_null());
@@ -134,12 +134,12 @@ fn build_of(image: ImageRef<'_>) -> (&str, &str) {
 }
 
 /// Whether a `pod` of this template has pulled all floating tags.
-pub(crate) fn has_pulled(pod: &Object, template: &Value) -> bool {
+pub fn has_pulled(pod: &Object, template: &Value) -> bool {
     containers(template).all(|(_, container)| floating_tag(container).is_none() || image_id(pod, container).is_some())
 }
 
 /// A warning for each `latest` that nodes take from their cache.
-pub(crate) fn unpinnable_images(template: &Value) -> Vec<String> {
+pub fn unpinnable_images(template: &Value) -> Vec<String> {
     let cached = containers(template).filter(|(_, container)| pulled_image(container).is_none());
     let images = BTreeSet::from_iter(cached.filter_map(|(_, container)| container["image"].as_str()));
     let warning = |image| {

@@ -12,7 +12,7 @@ use crate::api::reader::SpecReader;
 use crate::ids::TreePath;
 use crate::object::{Kind, Object, ObjectKey};
 
-pub(crate) const STABLE_SUFFIX: &str = "-stable";
+pub const STABLE_SUFFIX: &str = "-stable";
 
 pub(super) struct FollowedDeployment;
 
@@ -60,10 +60,10 @@ impl WorkloadKind for FollowedDeployment {
 
 /// In a source's `serviceAccounts`, this allows the account in the template of a followed
 /// Deployment. It has capital letters, so no ServiceAccount has this name.
-pub(crate) const FOLLOWED_ACCOUNTS: &str = "FromFollowedDeployment";
+pub const FOLLOWED_ACCOUNTS: &str = "FromFollowedDeployment";
 
 /// The key of the Deployment or StatefulSet that an agent follows. Both have the same name.
-pub(crate) fn followed_deployment(agent: &Object) -> Option<ObjectKey> {
+pub fn followed_deployment(agent: &Object) -> Option<ObjectKey> {
     match VersionSource::of(agent) {
         VersionSource::Cluster => Some(ObjectKey::new(referenced_kind(agent), agent.namespace(), agent.name())),
         VersionSource::Git => None,
@@ -71,16 +71,16 @@ pub(crate) fn followed_deployment(agent: &Object) -> Option<ObjectKey> {
 }
 
 /// The kind in the `workloadRef` of an agent.
-pub(crate) fn referenced_kind(agent: &Object) -> Kind {
+pub fn referenced_kind(agent: &Object) -> Kind {
     if agent.spec()["workloadRef"]["kind"] == *STATEFUL_SET.kind { STATEFUL_SET } else { Kind::DEPLOYMENT }
 }
 
 /// The files and directories that a rollback may restore, from the root of the repository.
-pub(crate) fn revert_paths(agent: &Object) -> Vec<TreePath> {
+pub fn revert_paths(agent: &Object) -> Vec<TreePath> {
     agent.texts("/spec/workloadRef/follow/revertPaths").map(TreePath::normal).collect()
 }
 
 /// Whether the spec of a pod has Serin's readiness gate.
-pub(crate) fn has_traffic_gate(pod_spec: &Value) -> bool {
+pub fn has_traffic_gate(pod_spec: &Value) -> bool {
     pod_spec["readinessGates"].as_array().into_iter().flatten().any(|gate| gate["conditionType"] == TRAFFIC_GATE)
 }

@@ -7,10 +7,10 @@ use super::{PodSource, RolloutMode, VersionSource, WorkloadKind, WorkloadOwner};
 use crate::api::reader::SpecReader;
 use crate::object::{Kind, Object, non_null};
 
-pub(crate) const STATEFUL_SET: Kind = Kind::known("apps", "v1", "StatefulSet");
+pub const STATEFUL_SET: Kind = Kind::known("apps", "v1", "StatefulSet");
 
 /// The kinds whose releases Serin can test.
-pub(crate) const TESTED_KINDS: [Kind; 2] = [Kind::DEPLOYMENT, STATEFUL_SET];
+pub const TESTED_KINDS: [Kind; 2] = [Kind::DEPLOYMENT, STATEFUL_SET];
 
 const ONE_VERSION: &str = "not allowed with `follow.inPlace`, because your tool gives each release all traffic";
 
@@ -82,6 +82,6 @@ impl WorkloadKind for InPlaceWorkload {
 }
 
 /// Whether Serin also checks the app's other workloads, and the releases that start no rollout.
-pub(crate) fn checks_release(agent: &Object) -> bool {
+pub fn checks_release(agent: &Object) -> bool {
     agent.spec()["workloadRef"]["follow"][RolloutMode::of(agent).check_field()] == true
 }

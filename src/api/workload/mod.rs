@@ -5,7 +5,7 @@
 //! [`WorkloadKind`]. To add a kind, implement that trait in a new file, and list it in [`KINDS`].
 
 pub mod autoscaling;
-pub(crate) mod facade;
+pub mod facade;
 mod cut_off;
 mod deadline;
 mod deployment;
@@ -30,30 +30,28 @@ use crate::api::reader::SpecReader;
 use crate::ids::AgentKey;
 use crate::object::{Kind, Object, ObjectKey, non_null};
 
-pub(crate) use cut_off::CutOff;
-pub(crate) use deadline::progress_deadline;
-pub(crate) use deployment::{
+pub use cut_off::CutOff;
+pub use deadline::progress_deadline;
+pub use deployment::{
     AGENT_OF_PART, AUTOSCALER_KINDS, MANAGER_OF_PODS, SCALED_NAME, SCALING_KINDS, WORKLOAD, WORKLOAD_KINDS, Workload,
     as_agent, join_image, scaled_deployment, take_image, with_pods_of, with_template_of,
 };
-pub(crate) use floating_tags::{
-    ImagePins, floating_tags, has_pulled, helper_tags, third_party_tags, unpinnable_images,
-};
-pub(crate) use followed::{
+pub use floating_tags::{ImagePins, floating_tags, has_pulled, helper_tags, third_party_tags, unpinnable_images};
+pub use followed::{
     FOLLOWED_ACCOUNTS, STABLE_SUFFIX, followed_deployment, has_traffic_gate, referenced_kind, revert_paths,
 };
-pub(crate) use in_place::{STATEFUL_SET, TESTED_KINDS, checks_release};
-pub(crate) use mode::RolloutMode;
-pub(crate) use pod_template::{
+pub use in_place::{STATEFUL_SET, TESTED_KINDS, checks_release};
+pub use mode::RolloutMode;
+pub use pod_template::{
     CONTAINER_LISTS, ISTIO_VOLUMES, NO_NODE_FILES, account_of, below_baseline, containers, images_of, main_container,
     rights_on_node, template_in,
 };
-pub(crate) use properties::{Isolation, VersionSource, WorkloadOwner};
-pub(crate) use pull_policy::{CachedContainers, with_original_pull_policy};
-pub(crate) use restart_markers::RestartMarkers;
-pub(crate) use stamp::ReleaseStamp;
-pub(crate) use standalone::Standalone;
-pub(crate) use strategy::UpdateLimits;
+pub use properties::{Isolation, VersionSource, WorkloadOwner};
+pub use pull_policy::{CachedContainers, with_original_pull_policy};
+pub use restart_markers::RestartMarkers;
+pub use stamp::ReleaseStamp;
+pub use standalone::Standalone;
+pub use strategy::UpdateLimits;
 
 /// An agent has the first kind that its spec selects.
 const KINDS: [&dyn WorkloadKind; 5] = [
@@ -65,7 +63,7 @@ const KINDS: [&dyn WorkloadKind; 5] = [
 ];
 
 /// What differs between the kinds. The defaults fit an agent whose objects Serin generates.
-pub(crate) trait WorkloadKind {
+pub trait WorkloadKind {
     fn is_selected_by(&self, spec: &Value) -> bool;
 
     fn pods<'a>(&self, spec: &'a Value) -> PodSource<'a>;
@@ -124,7 +122,7 @@ pub(crate) trait WorkloadKind {
 
 /// What the pods of an agent are rendered from.
 #[derive(Clone, Copy)]
-pub(crate) enum PodSource<'a> {
+pub enum PodSource<'a> {
     Omnia,
     Container(Standalone<'a>),
     /// The user's Deployment. `None`: it is not joined with the agent yet.
@@ -132,50 +130,50 @@ pub(crate) enum PodSource<'a> {
 }
 
 impl<'a> PodSource<'a> {
-    pub(crate) fn container(self) -> Option<Standalone<'a>> {
+    pub fn container(self) -> Option<Standalone<'a>> {
         if let Self::Container(container) = self { Some(container) } else { None }
     }
 
-    pub(crate) fn template(self) -> Option<Workload<'a>> {
+    pub fn template(self) -> Option<Workload<'a>> {
         if let Self::Template(workload) = self { workload } else { None }
     }
 }
 
-pub(crate) fn kind_in(spec: &Value) -> &'static dyn WorkloadKind {
+pub fn kind_in(spec: &Value) -> &'static dyn WorkloadKind {
     KINDS.into_iter().find(|kind| kind.is_selected_by(spec)).expect("any spec selects the last kind")
 }
 
-pub(crate) fn workload_kind(agent: &Object) -> &'static dyn WorkloadKind {
+pub fn workload_kind(agent: &Object) -> &'static dyn WorkloadKind {
     kind_in(agent.spec())
 }
 
-pub(crate) fn pod_source(agent: &Object) -> PodSource<'_> {
+pub fn pod_source(agent: &Object) -> PodSource<'_> {
     workload_kind(agent).pods(agent.spec())
 }
 
-pub(crate) fn adopts_objects(agent: &Object) -> bool {
+pub fn adopts_objects(agent: &Object) -> bool {
     WorkloadOwner::of(agent) == WorkloadOwner::Source
 }
 
 /// The key of the Deployment that an agent adopts. Both have the same name.
-pub(crate) fn deployment_of(agent: &Object) -> Option<ObjectKey> {
+pub fn deployment_of(agent: &Object) -> Option<ObjectKey> {
     adopts_objects(agent).then(|| ObjectKey::new(Kind::DEPLOYMENT, agent.namespace(), agent.name()))
 }
 
 /// The objects that an agent adopts, as git has them.
-pub(crate) fn workload_objects(agent: &Object) -> Vec<Object> {
+pub fn workload_objects(agent: &Object) -> Vec<Object> {
     match pod_source(agent).template() {
         Some(workload) if adopts_objects(agent) => workload.objects(agent.namespace()),
         Some(_) | None => Vec::new(),
     }
 }
 
-pub(crate) fn service_name(agent: &Object) -> &str {
+pub fn service_name(agent: &Object) -> &str {
     workload_kind(agent).service_name(agent).unwrap_or(agent.name())
 }
 
 /// The `Host` headers of requests to the Service of an agent. Empty for generated pods.
-pub(crate) fn service_hosts(agent: &Object) -> Vec<String> {
+pub fn service_hosts(agent: &Object) -> Vec<String> {
     let Some(port) = pod_source(agent).template().and_then(Workload::port) else { return Vec::new() };
     let name = service_name(agent);
     let qualified = [".svc.cluster.local", ".svc", ""].map(|suffix| format!("{name}.{}{suffix}", agent.namespace()));
@@ -183,31 +181,31 @@ pub(crate) fn service_hosts(agent: &Object) -> Vec<String> {
 }
 
 /// The namespace and name of the Service of an agent. Routes refer to the agent by them.
-pub(crate) fn service_key(agent: &Object) -> AgentKey {
+pub fn service_key(agent: &Object) -> AgentKey {
     AgentKey::new(agent.namespace(), service_name(agent))
 }
 
 /// The name of the agent of a pod. Charts use [`AGENT_LABEL`] for the name of their release.
-pub(crate) fn agent_of_pod(pod: &Object) -> Option<&str> {
+pub fn agent_of_pod(pod: &Object) -> Option<&str> {
     pod.label(WORKLOAD_LABEL).or_else(|| pod.label(AGENT_LABEL))
 }
 
 /// Whether the pods come from a Deployment, which is either adopted or followed.
-pub(crate) fn has_workload_ref(agent: &Object) -> bool {
+pub fn has_workload_ref(agent: &Object) -> bool {
     matches!(pod_source(agent), PodSource::Template(_))
 }
 
 /// The keys of the stable and the candidate Deployment.
-pub(crate) fn deployment_keys(agent: &Object) -> [ObjectKey; 2] {
+pub fn deployment_keys(agent: &Object) -> [ObjectKey; 2] {
     [stable_name(agent), candidate_deployment(agent.name())]
         .map(|name| ObjectKey::new(Kind::DEPLOYMENT, agent.namespace(), name))
 }
 
-pub(crate) fn stable_name(agent: &Object) -> String {
+pub fn stable_name(agent: &Object) -> String {
     workload_kind(agent).stable_name(agent.name())
 }
 
 /// The workload of another tool whose own pods get the tests of an `agent`.
-pub(crate) fn tested_workload(agent: &Object) -> Option<ObjectKey> {
+pub fn tested_workload(agent: &Object) -> Option<ObjectKey> {
     if RolloutMode::of(agent).runs_pods() { None } else { followed_deployment(agent) }
 }

@@ -11,7 +11,7 @@ use crate::ids::Weight;
 use crate::object::Object;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum RolloutMode {
+pub enum RolloutMode {
     /// Serin runs stable and the candidate, and splits the traffic between them.
     #[default]
     Canary,
@@ -20,35 +20,35 @@ pub(crate) enum RolloutMode {
 }
 
 impl RolloutMode {
-    pub(crate) fn of(agent: &Object) -> Self {
+    pub fn of(agent: &Object) -> Self {
         Self::from_stored(InPlaceWorkload.is_selected_by(agent.spec()))
     }
 
     /// Stored data has the mode as the flag `inPlace`.
-    pub(crate) fn from_stored(in_place: bool) -> Self {
+    pub fn from_stored(in_place: bool) -> Self {
         if in_place { Self::InPlace } else { Self::Canary }
     }
 
-    pub(crate) fn to_stored(self) -> bool {
+    pub fn to_stored(self) -> bool {
         self == Self::InPlace
     }
 
     /// Whether Serin creates the pods, and so can hold a version back, restart it or remove it.
-    pub(crate) fn runs_pods(self) -> bool {
+    pub fn runs_pods(self) -> bool {
         self == Self::Canary
     }
 
     /// Whether a second version confirms a failure, so that Serin may push its revert.
-    pub(crate) fn pushes_reverts(self) -> bool {
+    pub fn pushes_reverts(self) -> bool {
         self == Self::Canary
     }
 
     /// The candidate's share of the traffic, if no step can change that.
-    pub(crate) fn fixed_weight(self) -> Option<Weight> {
+    pub fn fixed_weight(self) -> Option<Weight> {
         (self == Self::InPlace).then_some(Weight::FULL)
     }
 
-    pub(crate) fn words(self) -> &'static ModeWords {
+    pub fn words(self) -> &'static ModeWords {
         match self {
             Self::Canary => &CANARY,
             Self::InPlace => &IN_PLACE,
@@ -56,7 +56,7 @@ impl RolloutMode {
     }
 
     /// The field of `follow` that turns the release check on.
-    pub(crate) fn check_field(self) -> &'static str {
+    pub fn check_field(self) -> &'static str {
         match self {
             Self::Canary => "checkRelease",
             Self::InPlace => "inPlace",

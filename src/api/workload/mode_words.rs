@@ -1,38 +1,38 @@
 //! What Serin says in each [`RolloutMode`](super::RolloutMode). In place, it moves no traffic, so
 //! it must not claim a rollback.
 
-pub(crate) struct ModeWords {
+pub struct ModeWords {
     /// What Serin does with a version that has failed, and what it has done.
-    pub(crate) rejecting: &'static str,
-    pub(crate) rejected: &'static str,
+    pub rejecting: &'static str,
+    pub rejected: &'static str,
     /// What follows the name of that version in a notification.
-    pub(crate) after_rejected: &'static str,
+    pub after_rejected: &'static str,
     /// What Serin does with the commit of that version.
-    pub(crate) revert_it: &'static str,
+    pub revert_it: &'static str,
     /// What a person does if Serin does not. `None`: the reason names the step.
-    pub(crate) going_back: Option<&'static str>,
+    pub going_back: Option<&'static str>,
     /// What follows the last step.
-    pub(crate) after_steps: &'static str,
+    pub after_steps: &'static str,
     /// The next event of any rollout. `None`: that depends on its phase.
-    pub(crate) next_event: Option<&'static str>,
+    pub next_event: Option<&'static str>,
     /// Who gets the requests of users. `None`: that depends on the weight.
-    pub(crate) traffic: Option<&'static str>,
+    pub traffic: Option<&'static str>,
     /// What the other tool applies.
-    pub(crate) workload: &'static str,
-    pub(crate) abort: AbortWords,
+    pub workload: &'static str,
+    pub abort: AbortWords,
 }
 
-pub(crate) struct AbortWords {
+pub struct AbortWords {
     /// What `serin abort` is for.
-    pub(crate) purpose: &'static str,
+    pub purpose: &'static str,
     /// What happens to the version. `None`: that depends on its traffic.
-    pub(crate) effect: Option<&'static str>,
+    pub effect: Option<&'static str>,
     /// What stands before and after the name of its commit.
-    pub(crate) before_commit: &'static str,
-    pub(crate) after_commit: &'static str,
-    pub(crate) warning: Option<&'static str>,
+    pub before_commit: &'static str,
+    pub after_commit: &'static str,
+    pub warning: Option<&'static str>,
     /// What to do if there is no rollout. `None`: that depends on the last one.
-    pub(crate) too_late: Option<&'static str>,
+    pub too_late: Option<&'static str>,
 }
 
 pub(super) const CANARY: ModeWords = ModeWords {

@@ -5,7 +5,7 @@ use serde_json::Value;
 use crate::object::Object;
 
 /// The lists of containers in the spec of a pod.
-pub(crate) const CONTAINER_LISTS: [&str; 2] = ["containers", "initContainers"];
+pub const CONTAINER_LISTS: [&str; 2] = ["containers", "initContainers"];
 
 /// The capabilities that the baseline of the Pod Security Standards allows.
 const CAPABILITIES: &str =
@@ -17,14 +17,13 @@ const IPV4_SYSCTLS: &str = "ip_local_port_range ip_local_reserved_ports ip_unpri
     tcp_slow_start_after_idle tcp_syncookies tcp_wmem";
 
 /// The annotations with which Istio adds volumes to a pod.
-pub(crate) const ISTIO_VOLUMES: [&str; 2] = ["sidecar.istio.io/userVolume", "sidecar.istio.io/userVolumeMount"];
+pub const ISTIO_VOLUMES: [&str; 2] = ["sidecar.istio.io/userVolume", "sidecar.istio.io/userVolumeMount"];
 
-pub(crate) const NO_NODE_FILES: &str =
-    "agents must not mount files of the node; use `emptyDir` or `persistentVolumeClaim`";
+pub const NO_NODE_FILES: &str = "agents must not mount files of the node; use `emptyDir` or `persistentVolumeClaim`";
 
 /// The pointer to the container whose image names a version: the default of `kubectl`, or else the
 /// first one with ports.
-pub(crate) fn main_container(template: &Value) -> String {
+pub fn main_container(template: &Value) -> String {
     let all = || template["spec"]["containers"].as_array().into_iter().flatten();
     let default = template["metadata"]["annotations"]["kubectl.kubernetes.io/default-container"].as_str();
     let named = default.and_then(|name| all().position(|container| container["name"] == name));
@@ -33,7 +32,7 @@ pub(crate) fn main_container(template: &Value) -> String {
 }
 
 /// The containers of a template, each with its path.
-pub(crate) fn containers(template: &Value) -> impl Iterator<Item = (String, &Value)> {
+pub fn containers(template: &Value) -> impl Iterator<Item = (String, &Value)> {
     CONTAINER_LISTS.into_iter().flat_map(|list| numbered(format!("spec.{list}"), &template["spec"][list]))
 }
 
@@ -49,7 +48,7 @@ fn numbered(path: String, list: &Value) -> impl Iterator<Item = (String, &Value)
 
 /// The ServiceAccount whose rights the pods of a template get. `None`: they name none, and get no
 /// token of the default one.
-pub(crate) fn account_of(template: &Value) -> Option<&str> {
+pub fn account_of(template: &Value) -> Option<&str> {
     let pod = &template["spec"];
     let named = ["serviceAccountName", "serviceAccount"].into_iter().filter_map(|field| pod[field].as_str());
     let volumes = pod["volumes"].as_array().into_iter().flatten();
@@ -60,7 +59,7 @@ pub(crate) fn account_of(template: &Value) -> Option<&str> {
 }
 
 /// The fields of a template that give pods rights on their node, each with the reason.
-pub(crate) fn rights_on_node(template: &Value) -> Vec<(String, &'static str)> {
+pub fn rights_on_node(template: &Value) -> Vec<(String, &'static str)> {
     const SHARED: &str = "agents must not share the network, the ports or the processes of the node";
     const PRIVILEGED: &str = "agents must not have privileges on the node";
     let (pod, mut found) = (&template["spec"], Vec::new());
@@ -94,7 +93,7 @@ pub(crate) fn rights_on_node(template: &Value) -> Vec<(String, &'static str)> {
 ///
 /// Only manifests are checked for these. Serin 0.3.0 may have started such pods, and their rollout
 /// must still be able to roll back.
-pub(crate) fn below_baseline(template: &Value) -> Vec<String> {
+pub fn below_baseline(template: &Value) -> Vec<String> {
     const SELINUX_TYPES: [&str; 4] = ["container_t", "container_init_t", "container_kvm_t", "container_engine_t"];
     const HANDLERS: [&str; 5] =
         ["livenessProbe", "readinessProbe", "startupProbe", "lifecycle.postStart", "lifecycle.preStop"];
@@ -131,11 +130,11 @@ pub(crate) fn below_baseline(template: &Value) -> Vec<String> {
 }
 
 /// The pod template of a workload of any built-in kind.
-pub(crate) fn template_in(workload: &Object) -> Option<&Value> {
+pub fn template_in(workload: &Object) -> Option<&Value> {
     workload.at("/spec/template").or_else(|| workload.at("/spec/jobTemplate/spec/template"))
 }
 
 /// The images of all its containers.
-pub(crate) fn images_of(workload: &Object) -> impl Iterator<Item = &str> {
+pub fn images_of(workload: &Object) -> impl Iterator<Item = &str> {
     template_in(workload).into_iter().flat_map(containers).filter_map(|(_, container)| container["image"].as_str())
 }

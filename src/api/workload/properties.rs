@@ -12,7 +12,7 @@ use crate::object::Object;
 
 /// How a candidate is kept from users. `rollout/rules/isolation` has a file for each way.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Isolation {
+pub enum Isolation {
     /// Serin narrows the selector of the Service to the stable pods.
     Selector,
     /// Candidate pods are not ready until Serin opens their readiness gate.
@@ -21,7 +21,7 @@ pub(crate) enum Isolation {
 
 /// Who owns the objects around the pods, such as the Service and the PodDisruptionBudget.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum WorkloadOwner {
+pub enum WorkloadOwner {
     /// Serin generates them from the spec. They are deleted with the agent.
     Agent,
     /// They are manifests of the agent's source. Serin adopts them, and releases them when the
@@ -34,7 +34,7 @@ pub(crate) enum WorkloadOwner {
 
 /// Where Serin reads the version that an agent should run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum VersionSource {
+pub enum VersionSource {
     /// Manifests that Serin can read and edit.
     Git,
     /// A live Deployment and its ConfigMaps. Serin cannot render the files behind them.
@@ -42,19 +42,19 @@ pub(crate) enum VersionSource {
 }
 
 impl Isolation {
-    pub(crate) fn of(agent: &Object) -> Self {
+    pub fn of(agent: &Object) -> Self {
         workload_kind(agent).isolation()
     }
 }
 
 impl WorkloadOwner {
-    pub(crate) fn of(agent: &Object) -> Self {
+    pub fn of(agent: &Object) -> Self {
         workload_kind(agent).owner()
     }
 }
 
 impl VersionSource {
-    pub(crate) fn of(agent: &Object) -> Self {
+    pub fn of(agent: &Object) -> Self {
         workload_kind(agent).version_source()
     }
 }

@@ -12,24 +12,24 @@ use crate::api::names::PINNED_ANNOTATION;
 
 /// The containers that start from the cache of their node.
 #[derive(Default)]
-pub(crate) struct CachedContainers(Vec<String>);
+pub struct CachedContainers(Vec<String>);
 
 impl CachedContainers {
     /// Those that the annotation of a `template` names.
-    pub(crate) fn of(template: &Value) -> Self {
+    pub fn of(template: &Value) -> Self {
         let names = template["metadata"]["annotations"][PINNED_ANNOTATION].as_str().unwrap_or_default();
         Self(names.split_terminator(',').map(str::to_owned).collect())
     }
 
     /// Those whose image differs from the `original`. A digest of the user keeps its policy.
-    pub(crate) fn pinned_in(template: &Value, original: &Value) -> Self {
+    pub fn pinned_in(template: &Value, original: &Value) -> Self {
         let is_of_user = |image: &Value| containers(original).any(|(_, container)| container["image"] == *image);
         let pinned = containers(template).filter(|(_, container)| !is_of_user(&container["image"]));
         Self(pinned.filter_map(|(_, container)| container["name"].as_str()).map(str::to_owned).collect())
     }
 
     /// Sets the policy of these containers, if they would pull a digest at each start.
-    pub(crate) fn apply_to(&self, template: &mut Value) {
+    pub fn apply_to(&self, template: &mut Value) {
         let mut changed = Vec::new();
         for container in containers_mut(template) {
             if let Some(name) = self.name_of(container)
@@ -50,7 +50,7 @@ impl CachedContainers {
 }
 
 /// The template of one of Serin's Deployments, with the pull policies of its version.
-pub(crate) fn with_original_pull_policy(template: &Value) -> Value {
+pub fn with_original_pull_policy(template: &Value) -> Value {
     let cached = CachedContainers::of(template);
     let mut template = template.clone();
     for container in containers_mut(&mut template).filter(|container| cached.name_of(container).is_some()) {

@@ -27,7 +27,7 @@ const RELOADED_KINDS: [&str; 3] = ["_CONFIGMAP", "_SECRET", "_SECRETPROVIDERCLAS
 
 /// The markers of one template.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct RestartMarkers {
+pub struct RestartMarkers {
     annotations: BTreeMap<String, Value>,
     variables: Vec<MarkerVariable>,
 }
@@ -41,7 +41,7 @@ struct MarkerVariable {
 }
 
 impl RestartMarkers {
-    pub(crate) fn of(template: &Value) -> Self {
+    pub fn of(template: &Value) -> Self {
         let mut markers = Self::default();
         for (name, value) in template["metadata"]["annotations"].as_object().into_iter().flatten() {
             if is_marker_annotation(name) {
@@ -62,7 +62,7 @@ impl RestartMarkers {
     }
 
     /// Identifies the last restart. `None`: there are no markers.
-    pub(crate) fn digest(&self) -> Option<String> {
+    pub fn digest(&self) -> Option<String> {
         if *self == Self::default() {
             return None;
         }
@@ -72,14 +72,14 @@ impl RestartMarkers {
     }
 
     /// A hash of each marker.
-    pub(crate) fn hashes(&self) -> BTreeSet<String> {
+    pub fn hashes(&self) -> BTreeSet<String> {
         let annotations = self.annotations.iter().map(|annotation| json!(annotation));
         let variables = self.variables.iter().map(|variable| variable.entry.clone());
         annotations.chain(variables).map(|marker| short_hash(marker.to_string().as_bytes())).collect()
     }
 
     /// Drops the markers that Reloader has written for this ConfigMap.
-    pub(crate) fn ignore_config_map(&mut self, name: &str) {
+    pub fn ignore_config_map(&mut self, name: &str) {
         let words = Vec::from_iter(name.split(['-', '.']).filter(|word| !word.is_empty()));
         let ignored = format!("STAKATER_{}_CONFIGMAP", words.join("_").to_uppercase());
         self.variables.retain(|variable| variable.entry["name"] != ignored);
@@ -87,7 +87,7 @@ impl RestartMarkers {
     }
 
     /// Removes all markers, and the fields that only they have filled.
-    pub(crate) fn remove_from(template: &mut Value) {
+    pub fn remove_from(template: &mut Value) {
         if let Some(Value::Object(metadata)) = template.get_mut("metadata")
             && let Some(Value::Object(annotations)) = metadata.get_mut("annotations")
         {
@@ -106,7 +106,7 @@ impl RestartMarkers {
     }
 
     /// Undoes [`Self::remove_from`].
-    pub(crate) fn add_to(&self, template: &mut Value) {
+    pub fn add_to(&self, template: &mut Value) {
         for (name, value) in &self.annotations {
             template["metadata"]["annotations"][name] = value.clone();
         }

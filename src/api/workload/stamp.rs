@@ -10,25 +10,25 @@ const REVISION: &str = "/metadata/annotations/serin.dev~1revision";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct ReleaseStamp {
+pub struct ReleaseStamp {
     #[serde(skip_serializing_if = "String::is_empty")]
-    pub(crate) chart: String,
+    pub chart: String,
     #[serde(skip_serializing_if = "String::is_empty")]
     revision: String,
 }
 
 impl ReleaseStamp {
-    pub(crate) fn of(template: &Value) -> Self {
+    pub fn of(template: &Value) -> Self {
         let text = |pointer| template.pointer(pointer).and_then(Value::as_str).unwrap_or_default().to_owned();
         Self { chart: text(CHART_LABEL), revision: text(REVISION) }
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
 
     /// Replaces the values of the fields that a `template` has.
-    pub(crate) fn write_to(&self, template: &mut Value) {
+    pub fn write_to(&self, template: &mut Value) {
         for (pointer, text) in [(CHART_LABEL, &self.chart), (REVISION, &self.revision)] {
             if let Some(field) = template.pointer_mut(pointer) {
                 *field = text.as_str().into();

@@ -10,12 +10,12 @@ const FIELDS_OF_OMNIA: [&str; 6] = ["externalAuth", "context", "memory", "evals"
 
 /// A read-only view of a standalone agent.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Standalone<'a> {
+pub struct Standalone<'a> {
     /// `spec.framework.image`.
-    pub(crate) image: &'a str,
-    pub(crate) health_path: &'a str,
-    pub(crate) command: &'a [Value],
-    pub(crate) args: &'a [Value],
+    pub image: &'a str,
+    pub health_path: &'a str,
+    pub command: &'a [Value],
+    pub args: &'a [Value],
     metrics_port: Option<u16>,
     metrics_path: Option<&'a str>,
     spec: &'a Value,
@@ -23,23 +23,23 @@ pub(crate) struct Standalone<'a> {
 
 impl<'a> Standalone<'a> {
     /// The start of the names of all variables for Providers.
-    pub(crate) const PROVIDER_VARIABLES: &'static str = "OMNIA_PROVIDER_";
+    pub const PROVIDER_VARIABLES: &'static str = "OMNIA_PROVIDER_";
 
     /// The start of the names of the variables for an entry of `spec.providers`, whose name is a
     /// DNS label.
-    pub(crate) fn provider_prefix(name: &str) -> String {
+    pub fn provider_prefix(name: &str) -> String {
         format!("{}{}_", Self::PROVIDER_VARIABLES, name.to_ascii_uppercase().replace('-', "_"))
     }
 
     /// The port and the path of the metrics, if the container has any. `port` is that of the
     /// facade.
-    pub(crate) fn metrics(&self, port: u16) -> Option<(u16, &'a str)> {
+    pub fn metrics(&self, port: u16) -> Option<(u16, &'a str)> {
         (self.metrics_port.is_some() || self.metrics_path.is_some())
             .then(|| (self.metrics_port.unwrap_or(port), self.metrics_path.unwrap_or("/metrics")))
     }
 
     /// The fields of the spec that are set and have no effect, such as `externalAuth`.
-    pub(crate) fn unused_fields(self) -> impl Iterator<Item = &'static str> {
+    pub fn unused_fields(self) -> impl Iterator<Item = &'static str> {
         FIELDS_OF_OMNIA.into_iter().filter(move |field| !self.spec[field].is_null())
     }
 }

@@ -4,15 +4,15 @@ use serde_json::Value;
 
 /// The limits of a rolling update, in pods.
 #[derive(Clone, Copy)]
-pub(crate) struct UpdateLimits {
-    pub(crate) max_surge: u32,
+pub struct UpdateLimits {
+    pub max_surge: u32,
     /// Never all pods, because an untested candidate cannot stand in for the last one.
-    pub(crate) max_unavailable: u32,
+    pub max_unavailable: u32,
 }
 
 impl UpdateLimits {
     /// Resolves the limits in the `spec` of a Deployment with `total` pods, as Kubernetes does.
-    pub(crate) fn of(spec: &Value, total: u32) -> Self {
+    pub fn of(spec: &Value, total: u32) -> Self {
         let hundredths = |field: &str| {
             let value = &spec["strategy"]["rollingUpdate"][field];
             let percent: u32 = value.as_str().and_then(|it| it.strip_suffix('%')?.parse().ok()).unwrap_or(25);

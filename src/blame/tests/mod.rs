@@ -1,6 +1,6 @@
 mod histories;
 #[path = "../../../tests/it/support/random.rs"]
-pub(crate) mod random;
+pub mod random;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

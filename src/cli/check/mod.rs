@@ -42,9 +42,9 @@ use crate::settings::resolve::load;
 use crate::settings::{Environment, GivenSettings, SettingsUse, SourceOptions, setting_flags};
 use crate::setup::values::VALUES_FILE;
 
-pub(crate) use crate::cli::check::before::{behind_note, commit_before};
+pub use crate::cli::check::before::{behind_note, commit_before};
 
-pub(crate) const EXAMPLES: &str = "\
+pub const EXAMPLES: &str = "\
 Examples:
   serin check --config .serin-values.yaml   check the source that serin init has set up
   serin check                               check the current directory

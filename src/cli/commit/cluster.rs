@@ -19,7 +19,7 @@ use crate::settings::{Environment, GivenSettings};
 
 /// The cluster that decides about a file, as far as it is known.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct DecidingCluster {
+pub struct DecidingCluster {
     /// Its name.
     name: Option<ClusterName>,
     status_branch: Option<BranchName>,
@@ -33,7 +33,7 @@ pub(crate) struct DecidingCluster {
 
 /// What a freeze does to a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum DuringFreeze {
+pub enum DuringFreeze {
     /// The command has an effect after the freeze.
     Waits,
     /// The command has an effect at once.
@@ -53,7 +53,7 @@ struct Destination {
 ///
 /// # Errors
 /// If the cluster does not have the agent, or the flags name another cluster.
-pub(crate) async fn find_live_agent(
+pub async fn find_live_agent(
     agent: &AgentKey,
     given: &GivenSettings,
     environment: &Environment,
@@ -70,7 +70,7 @@ impl DecidingCluster {
     ///
     /// # Errors
     /// If a commit to `file` would have no effect.
-    pub(crate) fn find(
+    pub fn find(
         clone: &UserClone,
         tip: &CommitSha,
         file: &TreePath,
@@ -120,7 +120,7 @@ impl DecidingCluster {
     }
 
     /// The status of an agent: the one in the cluster, or else the one on the status branch.
-    pub(crate) async fn status_of(
+    pub async fn status_of(
         &self,
         agent: &AgentKey,
         live: Result<AgentInCluster, Failure>,
@@ -145,12 +145,12 @@ impl DecidingCluster {
     }
 
     /// Leaves the name of the cluster out of messages, because others may apply the commit too.
-    pub(crate) fn without_name(self) -> Self {
+    pub fn without_name(self) -> Self {
         Self { name: None, ..self }
     }
 
     /// When a commit has an effect, as the beginning of a sentence.
-    pub(crate) fn when(&self, during_freeze: DuringFreeze) -> String {
+    pub fn when(&self, during_freeze: DuringFreeze) -> String {
         match (&self.freeze, during_freeze, &self.name) {
             (Some(freeze), DuringFreeze::Waits, _) => format!("Rollouts are {freeze}. When the freeze ends"),
             (_, _, Some(name)) => format!("When Serin in cluster {name} fetches this commit"),

@@ -55,9 +55,9 @@ use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::{ClusterManifest, EditStage, PhaseName};
 use crate::settings::{Environment, GivenSettings, setting_flags};
 
-pub(crate) use cluster::{DecidingCluster, DuringFreeze, find_live_agent};
+pub use cluster::{DecidingCluster, DuringFreeze, find_live_agent};
 
-pub(crate) const HELP: &str = "\
+pub const HELP: &str = "\
 Each command takes effect when Serin fetches its commit:
   resume    ends a timed or indefinite pause, and starts the next step
   promote   sends all traffic to the candidate, and skips the remaining steps
@@ -129,32 +129,32 @@ pub struct CommitFlags {
 }
 
 /// What a command knows about its agent.
-pub(crate) struct AgentInGit {
-    pub(crate) key: AgentKey,
+pub struct AgentInGit {
+    pub key: AgentKey,
     /// The manifest, with the preset of its source.
-    pub(crate) manifest: Object,
+    pub manifest: Object,
     /// The content of its versions, if they include any.
-    pub(crate) content: Option<VersionContent>,
+    pub content: Option<VersionContent>,
     /// Whether the pack of its candidate is invalid, and that of stable is valid.
-    pub(crate) has_invalid_candidate: bool,
+    pub has_invalid_candidate: bool,
     /// Earlier versions of the manifest, newest first, for commands with [`CloneDepth::All`].
-    pub(crate) earlier: Vec<Object>,
+    pub earlier: Vec<Object>,
     /// The status in the cluster or on the status branch.
-    pub(crate) status: Result<AgentStatus, Failure>,
+    pub status: Result<AgentStatus, Failure>,
     /// What holds its rollouts now.
-    pub(crate) freeze: Option<ActiveFreeze>,
+    pub freeze: Option<ActiveFreeze>,
     /// The last commit that has changed the manifest, if the clone has it.
-    pub(crate) last_change: Option<String>,
+    pub last_change: Option<String>,
     /// Whether the branch has a commit to `revertPaths` that Serin has not recorded. Only commands
     /// that wait for a rollout look for one.
-    pub(crate) has_unrecorded_commit: bool,
+    pub has_unrecorded_commit: bool,
     /// Only commands with [`CloneDepth::All`] look for it.
-    pub(crate) revert: Option<FoundRevert>,
+    pub revert: Option<FoundRevert>,
 }
 
 impl AgentInGit {
     /// Pack and version of the candidate.
-    pub(crate) fn candidate(&self) -> Result<String, Failure> {
+    pub fn candidate(&self) -> Result<String, Failure> {
         let title = title(&self.manifest).or_else(|| title(&self.edit_on_trial()?));
         let deployed = self.deploy_record().and(self.rollout()).map(|it| it.candidate_version.clone());
         let rejected = || Some(self.deployed_rejection()?.candidate.title.clone());
@@ -162,23 +162,23 @@ impl AgentInGit {
     }
 
     /// What Serin knows about the Deployment that the agent follows.
-    pub(crate) fn deploy_record(&self) -> Option<&DeployRecord> {
+    pub fn deploy_record(&self) -> Option<&DeployRecord> {
         self.status.as_ref().ok()?.state.as_ref()?.followed.as_deref()
     }
 
     /// The rejection of the version that both the followed Deployment and git have.
-    pub(crate) fn deployed_rejection(&self) -> Option<&RejectedCandidate> {
+    pub fn deployed_rejection(&self) -> Option<&RejectedCandidate> {
         let digest = self.deploy_record().filter(|record| !record.is_reverted())?.digest()?;
         self.status.as_ref().ok()?.state.as_ref()?.rejection(digest)
     }
 
     /// Whether an edit of the versions in the spec is rolled out.
-    pub(crate) fn rolls_out_edits(&self) -> bool {
+    pub fn rolls_out_edits(&self) -> bool {
         self.on_edit() != OnEdit::Apply
     }
 
     /// Which edits are rolled out. The settings of the source can say so, too.
-    pub(crate) fn on_edit(&self) -> OnEdit {
+    pub fn on_edit(&self) -> OnEdit {
         match OnEdit::of(&self.manifest) {
             OnEdit::Apply => self.status.as_ref().map_or(OnEdit::Apply, AgentStatus::on_edit),
             annotated => annotated,
@@ -186,7 +186,7 @@ impl AgentInGit {
     }
 
     /// The manifest with the settings of its source.
-    pub(crate) fn with_settings(&self) -> Object {
+    pub fn with_settings(&self) -> Object {
         let mut manifest = self.manifest.clone();
         manifest.set(&["metadata", "namespace"], self.key.namespace.as_str());
         self.content.iter().for_each(|content| content.annotate(&mut manifest));
@@ -194,24 +194,24 @@ impl AgentInGit {
         manifest
     }
 
-    pub(crate) fn as_applied(&self) -> ClusterManifest {
+    pub fn as_applied(&self) -> ClusterManifest {
         let state = self.status.as_ref().ok().and_then(|status| status.state.as_deref());
         ClusterManifest::of(Arc::new(self.with_settings()), state.unwrap_or(&RolloutState::default()))
     }
 
     /// The AgentRuntime as the cluster gets it, if its candidate is an edit of the spec in git.
-    pub(crate) fn edit_on_trial(&self) -> Option<Object> {
+    pub fn edit_on_trial(&self) -> Option<Object> {
         let ClusterManifest { object, edit } = self.as_applied();
         edit.filter(|edit| edit.stage == EditStage::Candidate).map(|_| Arc::unwrap_or_clone(object))
     }
 
     /// The edit in git that waits for the rollout of the candidate.
-    pub(crate) fn waiting_edit(&self) -> Option<String> {
+    pub fn waiting_edit(&self) -> Option<String> {
         self.as_applied().edit.filter(|edit| edit.stage == EditStage::Waiting).map(|edit| edit.title)
     }
 
     /// Makes an edit that needs a candidate.
-    pub(crate) fn edit(&self, edit: fn(&AgentKey, &Object) -> Option<ManualEdit>) -> Result<ManualEdit, Failure> {
+    pub fn edit(&self, edit: fn(&AgentKey, &Object) -> Option<ManualEdit>) -> Result<ManualEdit, Failure> {
         edit(&self.key, &self.manifest).ok_or_else(|| self.without_candidate())
     }
 
@@ -244,86 +244,86 @@ impl AgentInGit {
     }
 
     /// The rollout in progress, if that is known.
-    pub(crate) fn rollout(&self) -> Option<&RolloutStatus> {
+    pub fn rollout(&self) -> Option<&RolloutStatus> {
         self.status.as_ref().ok()?.rollout.as_ref()
     }
 }
 
 /// The steps in a manifest.
-pub(crate) fn steps(manifest: &Object) -> Vec<Step> {
+pub fn steps(manifest: &Object) -> Vec<Step> {
     let rollout = AgentRuntime::read(manifest).ok().and_then(|spec| spec.rollout);
     rollout.map(|rollout| rollout.steps).unwrap_or_default()
 }
 
 /// The step with this number, from 1.
-pub(crate) fn step(manifest: &Object, number: usize) -> Option<Step> {
+pub fn step(manifest: &Object, number: usize) -> Option<Step> {
     steps(manifest).into_iter().nth(number.checked_sub(1)?)
 }
 
 /// The commit of a command.
 #[derive(Debug)]
-pub(crate) struct PlannedCommit {
-    pub(crate) edit: ManualEdit,
+pub struct PlannedCommit {
+    pub edit: ManualEdit,
     /// The version whose content the objects of the agent get.
-    pub(crate) content: Option<ContentReturn>,
+    pub content: Option<ContentReturn>,
     /// What its message says after the subject.
-    pub(crate) reason: Option<String>,
+    pub reason: Option<String>,
     /// An earlier commit that it undoes.
-    pub(crate) undone: Option<CommitSha>,
+    pub undone: Option<CommitSha>,
     /// What happens to traffic when Serin fetches the commit, as the end of a sentence.
-    pub(crate) effect: String,
+    pub effect: String,
     /// Whether the effect waits for the end of a freeze.
-    pub(crate) during_freeze: DuringFreeze,
+    pub during_freeze: DuringFreeze,
     /// What the user may not expect.
-    pub(crate) notes: Vec<String>,
+    pub notes: Vec<String>,
     /// The command that the user may have meant.
-    pub(crate) hint: Option<&'static str>,
+    pub hint: Option<&'static str>,
 }
 
 impl PlannedCommit {
-    pub(crate) fn new(edit: ManualEdit, effect: String, during_freeze: DuringFreeze) -> Self {
+    pub fn new(edit: ManualEdit, effect: String, during_freeze: DuringFreeze) -> Self {
         Self { edit, content: None, reason: None, undone: None, effect, during_freeze, notes: Vec::new(), hint: None }
     }
 }
 
 /// What is known of a commit before it is made.
-pub(crate) struct ManualCommit<'a> {
+pub struct ManualCommit<'a> {
     /// The commit for which it was planned.
-    pub(crate) planned_at: &'a CommitSha,
-    pub(crate) message: &'a str,
+    pub planned_at: &'a CommitSha,
+    pub message: &'a str,
     /// The files that change.
-    pub(crate) paths: &'a [TreePath],
+    pub paths: &'a [TreePath],
     /// The rollout that it aborts. Serin acts on its pull request before the merge.
-    pub(crate) aborts: Option<(&'a AgentKey, &'a RolloutId)>,
+    pub aborts: Option<(&'a AgentKey, &'a RolloutId)>,
     /// See [`SteeringCommand::without_git`].
-    pub(crate) without_git: Option<&'a str>,
+    pub without_git: Option<&'a str>,
 }
 
 /// The manifest or the rollout is in a state in which the command has no effect.
-pub(crate) fn nothing_to_do(why: &str) -> Failure {
+pub fn nothing_to_do(why: &str) -> Failure {
     not_found(why)
 }
 
 type CommitPlanner<'a> = &'a dyn Fn(&AgentInGit) -> Result<PlannedCommit, Failure>;
 
 /// What is particular to a command.
-pub(crate) struct SteeringCommand<'a> {
-    pub(crate) plan: CommitPlanner<'a>,
-    pub(crate) depth: CloneDepth,
+pub struct SteeringCommand<'a> {
+    pub plan: CommitPlanner<'a>,
+    pub depth: CloneDepth,
     /// Whether it waits until Serin has started the rollout of the newest commit.
-    pub(crate) awaits_rollout: bool,
+    pub awaits_rollout: bool,
     /// What to do instead if git does not answer.
-    pub(crate) without_git: Option<&'a str>,
+    pub without_git: Option<&'a str>,
 }
 
 impl<'a> SteeringCommand<'a> {
-    pub(crate) fn new(plan: CommitPlanner<'a>) -> Self {
+    pub fn new(plan: CommitPlanner<'a>) -> Self {
         Self { plan, depth: CloneDepth::Tip, awaits_rollout: false, without_git: None }
     }
 }
 
 /// Plans a commit, shows it, asks, commits and pushes.
-pub(crate) fn run(
+pub fn run(
     args: &CommitArgs,
     given: &GivenSettings,
     environment: &Environment,
@@ -445,7 +445,7 @@ pub(crate) fn run(
 
 impl CommitFlags {
     /// The clone to commit in, and the commit to build on.
-    pub(crate) fn open_clone(
+    pub fn open_clone(
         &self,
         given: &GivenSettings,
         environment: &Environment,
@@ -468,13 +468,13 @@ impl CommitFlags {
     }
 
     /// When the commit has an effect, as the beginning of a sentence.
-    pub(crate) fn when(&self, cluster: &DecidingCluster, during_freeze: DuringFreeze) -> String {
+    pub fn when(&self, cluster: &DecidingCluster, during_freeze: DuringFreeze) -> String {
         let when = cluster.when(during_freeze);
         if self.pull_request { format!("{when} after its merge") } else { when }
     }
 
     /// Asks, commits and pushes. `contents` returns the new contents of the files.
-    pub(crate) fn finish(
+    pub fn finish(
         &self,
         clone: &UserClone,
         cluster: &DecidingCluster,
@@ -578,7 +578,7 @@ fn in_clone(given: &GivenSettings, clone: &UserClone, environment: &Environment)
 }
 
 /// Prints the change of a file as git does.
-pub(crate) fn print_diff(path: &TreePath, before: &[u8], after: &[u8]) -> Result<(), Failure> {
+pub fn print_diff(path: &TreePath, before: &[u8], after: &[u8]) -> Result<(), Failure> {
     let diff = TextDiff::from_lines(&*decode_lossy(before), &*decode_lossy(after))
         .unified_diff()
         .header(&format!("a/{path}"), &format!("b/{path}"))
@@ -587,11 +587,11 @@ pub(crate) fn print_diff(path: &TreePath, before: &[u8], after: &[u8]) -> Result
     print_result(&diff.lines().map(|line| paint.diff_line(line) + "\n").collect::<String>())
 }
 
-pub(crate) fn is_confirmed(question: &str) -> Result<bool, Failure> {
+pub fn is_confirmed(question: &str) -> Result<bool, Failure> {
     is_confirmed_on(io::stdin().lock(), question)
 }
 
-pub(crate) fn is_confirmed_on(mut input: impl io::BufRead, question: &str) -> Result<bool, Failure> {
+pub fn is_confirmed_on(mut input: impl io::BufRead, question: &str) -> Result<bool, Failure> {
     let mut stderr = io::stderr().lock();
     write!(stderr, "{question} [y/N] ").and_then(|()| stderr.flush()).map_err(Failure::internal)?;
     let mut answer = String::new();

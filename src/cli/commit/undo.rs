@@ -9,12 +9,12 @@ use crate::ids::{CommitSha, TreePath};
 
 /// The commit that has removed the last rejected version of a followed Deployment from git.
 #[derive(Clone, Debug)]
-pub(crate) struct FoundRevert {
-    pub(crate) commit: CommitSha,
+pub struct FoundRevert {
+    pub commit: CommitSha,
     /// Whether a later commit has changed `revertPaths`, and so perhaps the version.
-    pub(crate) has_later_change: bool,
+    pub has_later_change: bool,
     /// Whether the status is older than the revert.
-    pub(crate) is_unrecorded: bool,
+    pub is_unrecorded: bool,
 }
 
 /// The revert by Serin or by a person, unless it has been reverted itself. Only its message tells

@@ -17,18 +17,18 @@ use crate::object::{Kind, Object, ObjectKey, items};
 use crate::rollout::input::app::owns_pod;
 
 /// Verbs and resources. A WebSocket needs `get`, and on newer API servers `create` too.
-pub(crate) const FORWARDING_RIGHTS: [(&str, &str); 3] =
+pub const FORWARDING_RIGHTS: [(&str, &str); 3] =
     [("list", "pods"), ("create", "pods/portforward"), ("get", "pods/portforward")];
 
 /// A running pod, and the port on which it serves.
-pub(crate) struct AppPod {
-    pub(crate) name: String,
-    pub(crate) server: AgentServer,
-    pub(crate) object: Arc<Object>,
+pub struct AppPod {
+    pub name: String,
+    pub server: AgentServer,
+    pub object: Arc<Object>,
 }
 
 impl AppPod {
-    pub(crate) fn new(cluster: &ApiServer, agent: &Object, pod: &Object, port: u64) -> Option<Self> {
+    pub fn new(cluster: &ApiServer, agent: &Object, pod: &Object, port: u64) -> Option<Self> {
         let port = u16::try_from(port).ok()?;
         // The app gets the same `Host` header as in a rollout.
         let address = SocketAddr::new(pod.text("/status/podIP")?.parse().ok()?, port);
@@ -39,7 +39,7 @@ impl AppPod {
     }
 
     /// A pod that serves the users of an `agent`, which has its Deployment in `spec.workload`.
-    pub(crate) async fn find(cluster: &ApiServer, agent: &Object) -> Result<Self, Failure> {
+    pub async fn find(cluster: &ApiServer, agent: &Object) -> Result<Self, Failure> {
         let pods = cluster.list(&Kind::POD, Some(agent.namespace())).await.map_err(cluster_failure)?;
         let service = cluster.get(&service_key_of(agent)).await.map_err(cluster_failure)?;
         let find = || {
@@ -78,11 +78,7 @@ fn live_port(service: &Object, workload: Workload<'_>, pod: &Object) -> Option<u
 }
 
 /// Fails with all the permissions that the user lacks among these verbs and core resources.
-pub(crate) async fn require_rights(
-    cluster: &ApiServer,
-    namespace: &str,
-    needed: &[(&str, &str)],
-) -> Result<(), Failure> {
+pub async fn require_rights(cluster: &ApiServer, namespace: &str, needed: &[(&str, &str)]) -> Result<(), Failure> {
     let mut missing = Vec::new();
     for (verb, resource) in needed {
         let right = AccessRight {

@@ -14,10 +14,10 @@ use crate::settings::validated::{Settings, SourceSettings};
 use crate::settings::{ClusterAccess, Environment, GivenSettings};
 
 /// How long a person waits for the cluster.
-pub(crate) const CLUSTER_TIMEOUT: Duration = Duration::from_secs(20);
+pub const CLUSTER_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The connection that the flags name.
-pub(crate) fn connection(given: &GivenSettings, environment: &Environment) -> Connection {
+pub fn connection(given: &GivenSettings, environment: &Environment) -> Connection {
     match (given.text("kubernetes.kubeconfig"), given.text("kubernetes.context")) {
         (None, None) => Connection::Infer,
         (path, context) => Connection::Kubeconfig {
@@ -28,7 +28,7 @@ pub(crate) fn connection(given: &GivenSettings, environment: &Environment) -> Co
 }
 
 /// The connection that the settings name.
-pub(crate) fn connection_of(access: &ClusterAccess) -> Result<Connection, Failure> {
+pub fn connection_of(access: &ClusterAccess) -> Result<Connection, Failure> {
     match access {
         ClusterAccess::Simulated => {
             let message = "the settings use the simulated cluster, which exists only inside `serin run`";
@@ -41,21 +41,21 @@ pub(crate) fn connection_of(access: &ClusterAccess) -> Result<Connection, Failur
 }
 
 /// Connects to the cluster, without watches.
-pub(crate) async fn connect(connection: &Connection) -> Result<ApiServer, Failure> {
+pub async fn connect(connection: &Connection) -> Result<ApiServer, Failure> {
     ApiServer::connect(connection, ApiServerOptions::watching(Vec::new())).await.map_err(Failure::unavailable)
 }
 
 /// Runs requests to the cluster with [`CLUSTER_TIMEOUT`].
-pub(crate) async fn with_cluster_timeout<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+pub async fn with_cluster_timeout<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
     tokio::time::timeout(CLUSTER_TIMEOUT, work).await.unwrap_or_else(|_| Err(cluster_timed_out()))
 }
 
-pub(crate) fn cluster_timed_out() -> Failure {
+pub fn cluster_timed_out() -> Failure {
     let message = format!("the cluster did not respond within {}s", CLUSTER_TIMEOUT.as_secs());
     Failure::message(ExitStatus::Unavailable, message)
 }
 
-pub(crate) fn cluster_failure(error: ClusterError) -> Failure {
+pub fn cluster_failure(error: ClusterError) -> Failure {
     match error {
         ClusterError::NotServed { .. } => {
             not_found(Chain(&error).to_string()).hint("run `serin crds | kubectl apply -f -`")
@@ -64,7 +64,7 @@ pub(crate) fn cluster_failure(error: ClusterError) -> Failure {
     }
 }
 
-pub(crate) fn repository_failure(error: RepositoryError) -> Failure {
+pub fn repository_failure(error: RepositoryError) -> Failure {
     match error {
         RepositoryError::NotFound { .. } | RepositoryError::Empty { .. } => Failure::new(ExitStatus::NotFound, error),
         error => Failure::unavailable(error),
@@ -72,14 +72,14 @@ pub(crate) fn repository_failure(error: RepositoryError) -> Failure {
 }
 
 /// A mirror of a remote repository for one command.
-pub(crate) struct CommandMirror {
-    pub(crate) mirror: Arc<Mirror>,
+pub struct CommandMirror {
+    pub mirror: Arc<Mirror>,
     _temporary: Option<TemporaryDirectory>,
 }
 
 /// Opens the mirror that commands share. If its directory is locked or read-only, the mirror is in
 /// a temporary one.
-pub(crate) fn command_mirror(source: &SourceSettings, settings: &Settings) -> Result<CommandMirror, RepositoryError> {
+pub fn command_mirror(source: &SourceSettings, settings: &Settings) -> Result<CommandMirror, RepositoryError> {
     let open = |dir: &Path| {
         let mirror = Mirror::open(source.mirror(dir, "commands", settings.git_limits))?;
         Ok(Arc::new(mirror.with_issuer(source.issuer()).with_status_key(source.status_signing_key.clone())))
@@ -96,7 +96,7 @@ pub(crate) fn command_mirror(source: &SourceSettings, settings: &Settings) -> Re
 }
 
 /// A directory that is deleted when the value is dropped.
-pub(crate) struct TemporaryDirectory(pub(crate) PathBuf);
+pub struct TemporaryDirectory(pub PathBuf);
 
 impl Drop for TemporaryDirectory {
     fn drop(&mut self) {

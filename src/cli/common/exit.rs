@@ -28,7 +28,7 @@ pub enum ExitStatus {
 }
 
 /// The exit codes in the help.
-pub(crate) const HELP: &str = "\
+pub const HELP: &str = "\
 Exit codes: 0 success, 1 findings, differences, failed checks or tests, or no commit,
 2 invalid flags or settings, 3 not found, 4 cluster or git server unavailable, 70 internal error";
 
@@ -88,10 +88,10 @@ impl Failure {
     }
 }
 
-pub(crate) fn usage(message: impl Into<String>) -> Failure {
+pub fn usage(message: impl Into<String>) -> Failure {
     Failure::message(ExitStatus::Usage, message)
 }
 
-pub(crate) fn not_found(message: impl Into<String>) -> Failure {
+pub fn not_found(message: impl Into<String>) -> Failure {
     Failure::message(ExitStatus::NotFound, message)
 }

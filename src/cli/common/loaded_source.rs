@@ -8,14 +8,14 @@ use crate::reconcile::sources::{LoadedCommit, Source};
 use crate::settings::SourceOptions;
 
 /// The manifests of one commit, and the source that can read their files and their history.
-pub(crate) struct LoadedSource {
-    pub(crate) source: Source,
-    pub(crate) loaded: Arc<LoadedCommit>,
+pub struct LoadedSource {
+    pub source: Source,
+    pub loaded: Arc<LoadedCommit>,
 }
 
 impl LoadedSource {
     /// Loads a commit that the repository has.
-    pub(crate) async fn at(
+    pub async fn at(
         repository: Arc<dyn Repository>,
         commit: &CommitSha,
         options: SourceOptions,
@@ -24,16 +24,13 @@ impl LoadedSource {
     }
 
     /// Fetches and loads the newest commit, or the working tree of a checkout.
-    pub(crate) async fn fetch(
-        repository: Arc<dyn Repository>,
-        options: SourceOptions,
-    ) -> Result<Self, RepositoryError> {
+    pub async fn fetch(repository: Arc<dyn Repository>, options: SourceOptions) -> Result<Self, RepositoryError> {
         let commit = repository.fetch().await?;
         Self::at(repository, &commit, options).await
     }
 
     /// Like [`Self::fetch`], but parses only the files that differ from those of `known`.
-    pub(crate) async fn fetch_reusing(
+    pub async fn fetch_reusing(
         repository: Arc<dyn Repository>,
         options: SourceOptions,
         known: &Source,
@@ -50,7 +47,7 @@ impl LoadedSource {
     }
 
     /// Finds out which objects the unreadable files may have, so that the others can be pruned.
-    pub(crate) async fn read_history(&mut self) -> Result<(), RepositoryError> {
+    pub async fn read_history(&mut self) -> Result<(), RepositoryError> {
         if self.source.read_history().await?
             && let Some(loaded) = self.source.loaded()
         {

@@ -9,12 +9,12 @@ use crate::ids::TreePath;
 use crate::manifest::is_manifest;
 
 /// The manifests at or below a path, with their names.
-pub(crate) fn manifests_below(path: &Path) -> Result<BTreeMap<TreePath, PathBuf>, Failure> {
+pub fn manifests_below(path: &Path) -> Result<BTreeMap<TreePath, PathBuf>, Failure> {
     listed_by(path, |tree| tree)
 }
 
 /// The same, without the directories that cannot be read or have just been deleted.
-pub(crate) fn readable_manifests_below(path: &Path) -> Result<BTreeMap<TreePath, PathBuf>, Failure> {
+pub fn readable_manifests_below(path: &Path) -> Result<BTreeMap<TreePath, PathBuf>, Failure> {
     listed_by(path, WorkingTree::skipping_unreadable)
 }
 

@@ -20,33 +20,33 @@ pub fn print_result(text: &str) -> Result<(), Failure> {
 }
 
 /// Renders data for scripts.
-pub(crate) fn to_json<T: Serialize + ?Sized>(data: &T) -> Result<String, Failure> {
+pub fn to_json<T: Serialize + ?Sized>(data: &T) -> Result<String, Failure> {
     serde_json::to_string_pretty(data).map_err(Failure::internal)
 }
 
 /// Renders data for scripts, with the same values as [`to_json`].
-pub(crate) fn to_yaml<T: Serialize + ?Sized>(data: &T) -> Result<String, Failure> {
+pub fn to_yaml<T: Serialize + ?Sized>(data: &T) -> Result<String, Failure> {
     let value = serde_json::to_value(data).map_err(Failure::internal)?;
     serde_saphyr::to_string(&value).map_err(Failure::internal)
 }
 
 /// Renders a test report for CI systems. quick-junit keeps two characters that XML forbids.
-pub(crate) fn to_junit(report: &quick_junit::Report) -> Result<String, Failure> {
+pub fn to_junit(report: &quick_junit::Report) -> Result<String, Failure> {
     Ok(report.to_string().map_err(Failure::internal)?.replace(['\u{fffe}', '\u{ffff}'], "\u{fffd}"))
 }
 
 /// Moves to the top left corner of a terminal and clears it.
-pub(crate) const CLEAR: &str = "\u{1b}[H\u{1b}[2J";
+pub const CLEAR: &str = "\u{1b}[H\u{1b}[2J";
 
 /// Whether the reader of stdout still reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum StdoutReader {
+pub enum StdoutReader {
     Open,
     Gone,
 }
 
 /// Prints a part of a result.
-pub(crate) fn print_more(text: &str) -> Result<StdoutReader, Failure> {
+pub fn print_more(text: &str) -> Result<StdoutReader, Failure> {
     let mut stdout = io::stdout().lock();
     match write!(stdout, "{text}").and_then(|()| stdout.flush()) {
         Ok(()) => Ok(StdoutReader::Open),
@@ -74,7 +74,7 @@ fn clean_lines(text: &str) -> String {
 }
 
 /// Prints a message of clap: the help, the version, or an error in the flags.
-pub(crate) fn print_usage(error: &clap::Error) -> Result<ExitStatus, Failure> {
+pub fn print_usage(error: &clap::Error) -> Result<ExitStatus, Failure> {
     // A broken stdout or stderr cannot be reported anywhere.
     let _ = error.print();
     Ok(if error.use_stderr() { ExitStatus::Usage } else { ExitStatus::Ok })

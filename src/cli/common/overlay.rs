@@ -19,7 +19,7 @@ use crate::settings::SourceOptions;
 const MAX_TRIED: usize = 20;
 
 /// Loads the working tree or a commit of a clone, as the daemon does.
-pub(crate) fn load_checkout(checkout: Checkout, options: &SourceOptions) -> Result<Arc<LoadedCommit>, Failure> {
+pub fn load_checkout(checkout: Checkout, options: &SourceOptions) -> Result<Arc<LoadedCommit>, Failure> {
     let fetch = LoadedSource::fetch(Arc::new(checkout), options.clone());
     let fetched = fetch.now_or_never().expect("a clone answers at once").map_err(repository_failure)?;
     Ok(fetched.loaded)
@@ -28,11 +28,7 @@ pub(crate) fn load_checkout(checkout: Checkout, options: &SourceOptions) -> Resu
 /// Adds warnings about overlay entries that have no effect, and about those `agents` whose
 /// decisions cannot be written to it. These warnings replace the diagnostics in `found` about the
 /// same references.
-pub(crate) fn check_overlay(
-    loaded: &LoadedCommit,
-    agents: impl Iterator<Item = ObjectKey>,
-    found: &mut Vec<Diagnostic>,
-) {
+pub fn check_overlay(loaded: &LoadedCommit, agents: impl Iterator<Item = ObjectKey>, found: &mut Vec<Diagnostic>) {
     let Some(overlay) = &loaded.overlay else { return };
     for StaleReference { file, reference, hint } in overlay.build.stale_references() {
         let Some((key, _)) = loaded.desired.objects.iter().find(|(_, manifest)| manifest.file == file) else {
@@ -60,7 +56,7 @@ pub(crate) fn check_overlay(
 }
 
 /// The failure of a command whose edit cannot be written.
-pub(crate) fn write_failure(failure: &WriteFailure) -> Failure {
+pub fn write_failure(failure: &WriteFailure) -> Failure {
     let status = match failure {
         WriteFailure::Blocked(_) => ExitStatus::Findings,
         WriteFailure::Machine(_) => ExitStatus::Unavailable,
@@ -69,13 +65,13 @@ pub(crate) fn write_failure(failure: &WriteFailure) -> Failure {
 }
 
 /// Adds a hint to the failure of a command that has read an overlay as plain files.
-pub(crate) fn with_build_hint(failure: Failure, directory: &Path, options: &SourceOptions) -> Failure {
+pub fn with_build_hint(failure: Failure, directory: &Path, options: &SourceOptions) -> Failure {
     let is_overlay = options.rules.build.is_none() && directory.join("kustomization.yaml").is_file();
     if is_overlay { failure.hint("if Serin builds this directory, add --build kustomize") } else { failure }
 }
 
 /// The notes that Serin will remove patches, so that agents change although the build does not.
-pub(crate) fn revealing_notes(loaded: &LoadedCommit) -> Vec<String> {
+pub fn revealing_notes(loaded: &LoadedCommit) -> Vec<String> {
     let Some(overlay) = &loaded.overlay else { return Vec::new() };
     let agents = loaded.desired.objects.iter().filter_map(|(key, manifest)| Some((key.as_agent()?, &manifest.file)));
     let hidden = agents.filter(|(_, file)| overlay.has_patches(file)).take(MAX_TRIED);

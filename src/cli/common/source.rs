@@ -9,10 +9,7 @@ use crate::settings::validated::{Settings, SourceSettings};
 use crate::spelling::nearest;
 
 /// Finds the source that `--source` names. Without a name, the settings must have only one source.
-pub(crate) fn find_source<'a>(
-    sources: &'a [SourceSettings],
-    name: Option<&str>,
-) -> Result<&'a SourceSettings, Failure> {
+pub fn find_source<'a>(sources: &'a [SourceSettings], name: Option<&str>) -> Result<&'a SourceSettings, Failure> {
     let names = || sources.iter().map(|source| source.options.name.as_str());
     let message = match (name, sources) {
         (None, [only]) => return Ok(only),
@@ -33,11 +30,7 @@ pub(crate) fn find_source<'a>(
 
 /// The source that `--source` names. Without a settings file (`config`), the flag gives the name
 /// that the source has in the daemon.
-pub(crate) fn source_of(
-    settings: &Settings,
-    config: Option<&str>,
-    name: Option<&str>,
-) -> Result<SourceSettings, Failure> {
+pub fn source_of(settings: &Settings, config: Option<&str>, name: Option<&str>) -> Result<SourceSettings, Failure> {
     let Some(name) = name.filter(|_| config.is_none()) else { return find_source(&settings.sources, name).cloned() };
     let name = parse_source_name(name)
         .map_err(|invalid| usage(format!("invalid value {name:?} for --source: {}", invalid.why)))?;
@@ -48,7 +41,7 @@ pub(crate) fn source_of(
 
 /// The note that a command does not know the setting `onEdit` of the source. `live` says which
 /// edits of an agent are rolled out now.
-pub(crate) fn on_edit_note(desired: &Desired, live: impl Fn(&AgentKey) -> Option<OnEdit>) -> Option<String> {
+pub fn on_edit_note(desired: &Desired, live: impl Fn(&AgentKey) -> Option<OnEdit>) -> Option<String> {
     let without =
         desired.objects.iter().filter(|(_, manifest)| manifest.object().annotation(ON_EDIT_ANNOTATION).is_none());
     let mut agents = without.filter_map(|(key, _)| key.as_agent());

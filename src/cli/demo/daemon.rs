@@ -65,7 +65,7 @@ impl DemoDaemon {
         cluster.set_pod_script(Box::new(|_, _| PodBehaviour::ReadyAfter(READY_AFTER)));
         let of_scores = Arc::clone(&cluster);
         let of_answers = Arc::clone(&cluster);
-        scores.set_values(Box::new(move |_| {
+        scores.set_script(Box::new(move |_| {
             let is_bad = prompt_contains(&of_scores, AgentSide::Candidate, UNPOPULAR_RULE);
             let value = MetricValue::new(if is_bad { BAD_SCORE } else { GOOD_SCORE }).ok_or("not a number")?;
             Ok(MeasuredValue { value, warnings: Vec::new() })

@@ -51,13 +51,13 @@ use crate::rollout::routing::owned_fields::RoutedFields;
 use crate::rollout::rules::on_edit::rolls_out_edits;
 use crate::settings::{Environment, GivenSettings, setting_flags};
 
-pub(crate) const EXAMPLES: &str = "\
+pub const EXAMPLES: &str = "\
 Examples:
   serin diff . --config .serin-values.yaml   compare the working tree with the cluster
   serin diff clusters/prod                   compare one directory
   serin diff --revision my-branch            compare a branch, tag or commit";
 
-pub(crate) const HELP: &str = "\
+pub const HELP: &str = "\
 The command uses server-side dry runs, so it changes nothing. You still need permission to list,
 create and patch the objects.";
 

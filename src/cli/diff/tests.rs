@@ -222,18 +222,18 @@ async fn new_changed_and_deleted_objects_are_shown() {
 }
 
 #[tokio::test]
-async fn the_json_has_the_keys_of_each_release() {
+async fn the_json_has_the_documented_keys() {
     let fixture = Fixture::new();
     fixture.write("agent.yaml", AGENT);
     let mut report = fixture.diff().await;
     report.objects[0].reason = Some("refused".to_owned());
     let json: Value = serde_json::from_str(&report.json().unwrap()).unwrap();
-    let releases = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/releases")).unwrap();
-    for offered in releases.filter_map(|release| std::fs::read(release.unwrap().path().join("offered.yaml")).ok()) {
-        let offered: Value = serde_saphyr::from_slice(&offered).unwrap();
-        for key in offered["diffJson"].as_array().unwrap() {
-            assert!(json.pointer(&key.as_str().unwrap().replace('*', "0")).is_some(), "{key} is gone: {json:#}");
-        }
+    assert!(json.get("notes").is_some(), "{json:#}");
+    for key in ["action", "diff", "file", "line", "object", "reason", "rollout"] {
+        assert!(json["objects"][0].get(key).is_some(), "{key} is gone: {json:#}");
+    }
+    for key in ["change", "create", "problems", "prune", "refused", "unchanged", "unknown"] {
+        assert!(json["summary"].get(key).is_some(), "{key} is gone: {json:#}");
     }
 }
 
@@ -655,8 +655,7 @@ async fn a_field_of_an_earlier_kubectl_apply_is_shown_as_removed() {
 
 #[tokio::test]
 async fn a_harmless_edit_continues_a_rollout_in_a_mesh() {
-    let mut simulation =
-        Simulation::with_sources(Timestamp::UNIX_EPOCH, vec![SourceOptions::unrestricted("default", "")]);
+    let mut simulation = Simulation::new(Timestamp::UNIX_EPOCH, vec![SourceOptions::unrestricted("default", "")]);
     simulation.set_mesh("shop", true);
     let pack = |version: &str| {
         format!(

@@ -34,12 +34,12 @@ use crate::settings::{Environment, GivenSettings, SettingsUse, setting_flags};
 use crate::text::counted;
 use crate::web::check_hook_secret;
 
-pub(crate) const EXAMPLES: &str = "\
+pub const EXAMPLES: &str = "\
 Examples:
   kubectl exec -n serin deploy/serin -- serin doctor   check the installed controller
   serin doctor --config serin.yaml --context prod      check from your machine";
 
-pub(crate) const HELP: &str = "\
+pub const HELP: &str = "\
 The command accepts the same settings as serin run. In the controller's pod, it uses the
 controller's settings, ServiceAccount and credentials. To verify push access, it pushes an empty
 commit to the status branch.";

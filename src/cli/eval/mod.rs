@@ -32,14 +32,14 @@ use report::EvalReport;
 use suite::{EvalSecrets, Suite};
 use template::{LocalTemplate, TestScope};
 
-pub(crate) const EXAMPLES: &str = "\
+pub const EXAMPLES: &str = "\
 Examples:
   helm template bot apps/bot -n shop | serin eval bot-smoke -n shop --rendered -
   serin eval smoke --url http://localhost:8080   find the template smoke under this directory
   serin eval smoke.yaml --url ws://localhost:8080 -H 'x-user-id: me' --report report.html
   serin eval smoke --url http://localhost:8081 --baseline-url http://localhost:8080";
 
-pub(crate) const HELP: &str = "\
+pub const HELP: &str = "\
 For the agent, set SERIN_AGENT_TOKEN, or SERIN_AGENT_USERNAME and SERIN_AGENT_PASSWORD. For the
 judge, set SERIN_JUDGE_API_KEY. Without them, --rendered reads the Secrets that the template names.
 
@@ -97,7 +97,7 @@ pub struct EvalArgs {
 #[derive(Debug, clap::Args)]
 #[command(args(setting_flags("eval")))]
 #[command(mut_arg("url", |arg| arg.required(false).required_unless_present_any(["rendered", "namespace", "yes"]).default_value("").hide_default_value(true)))]
-pub(crate) struct EvalCommand {
+pub struct EvalCommand {
     #[command(flatten)]
     common: EvalArgs,
     /// Instead of --url: start a temporary pod from up to 32 MiB of manifests (- for stdin), and

@@ -28,12 +28,12 @@ use crate::manifest::OnEdit;
 use crate::settings::resolve::load;
 use crate::settings::{Environment, GivenSettings, SettingsUse, setting_flags};
 
-pub(crate) const EXAMPLES: &str = "\
+pub const EXAMPLES: &str = "\
 Examples:
   serin pack publish prompts/support   publish the files in this directory
   serin pack publish .                 publish your edits to a pack's ConfigMap";
 
-pub(crate) const HELP: &str = "\
+pub const HELP: &str = "\
 The commit adds a ConfigMap and a PromptPack for the new version next to the latest version, and
 sets the new version as the agents' candidate. For agents with on-edit: rollout-all, it updates the
 spec instead. If you edited the ConfigMap of a version that is in use, your edit becomes the new

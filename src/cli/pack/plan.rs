@@ -234,7 +234,7 @@ impl ClonedManifests<'_> {
             files.edited = built.map(|(path, text)| (path.clone(), text.to_vec())).collect();
             in_git = Some(after.edits_since(before));
         } else {
-            new.edit_without(removed, as_edit, &mut files).map_err(|blocked| failed(blocked.to_string()))?;
+            new.edit(removed, as_edit, &mut files).map_err(|blocked| failed(blocked.to_string()))?;
         }
         let mut loaded = Vec::new();
         for (path, text) in &files.edited {

@@ -44,7 +44,7 @@ use crate::setup::values::VALUES_FILE;
 use crate::simulation::FileTexts;
 use crate::simulation::scenario_file::Scenario;
 
-pub(crate) const EXAMPLES: &str = "\
+pub const EXAMPLES: &str = "\
 Examples:
   helm template bot apps/bot -n shop | serin preview --rendered - --rendered-before before.yaml
   serin preview                          preview the working tree
@@ -55,7 +55,7 @@ Examples:
   serin preview --rendered app.yaml      include a Deployment that another tool applies
   serin preview -o markdown              print a pull request comment";
 
-pub(crate) const HELP: &str = "\
+pub const HELP: &str = "\
 The preview assumes that all pods become available and all measurements pass. To simulate
 failures, use --scenario.";
 
@@ -130,7 +130,7 @@ pub fn run(args: &PreviewArgs, given: &GivenSettings, environment: &Environment)
 
 /// All flags of `serin preview`.
 #[derive(Debug, clap::Args)]
-pub(crate) struct PreviewCommand {
+pub struct PreviewCommand {
     #[command(flatten)]
     common: PreviewArgs,
     #[command(flatten)]

@@ -249,7 +249,7 @@ impl PlannedPush<'_> {
         let pod_start = self.pod_start(speed);
         simulation.cluster.set_pod_script(Box::new(move |_, _| PodBehaviour::ReadyAfter(pod_start)));
         let cluster = Arc::clone(&simulation.cluster);
-        simulation.metrics.set_values(Box::new(move |request| passing_value(&cluster, request)));
+        simulation.metrics.set_script(Box::new(move |request| passing_value(&cluster, request)));
     }
 
     /// How long each pod takes to become available.
@@ -312,7 +312,7 @@ impl<'a> PreviewRun<'a> {
             ..simulated
         };
         let status_branch = options.status.clone().map(|(branch, _)| branch);
-        let mut simulation = Simulation::with_sources(push.at, vec![options]);
+        let mut simulation = Simulation::new(push.at, vec![options]);
         let mode = push.manifest().and_then(|agent| agent.text("/spec/rollout/trafficRouting/mode").map(str::to_owned));
         if mode.as_deref() == Some("mesh") {
             simulation.set_mesh(&push.agent.namespace, true);

@@ -171,7 +171,7 @@ fn a_pause_in_progress_only_takes_the_time_that_is_left() {
 fn status_after(files: &FileTexts, edited: &FileTexts) -> AgentStatus {
     let options = SourceOptions::unrestricted("main", "");
     let (branch, _) = options.status.clone().unwrap();
-    let mut simulation = Simulation::with_sources(Timestamp::UNIX_EPOCH, vec![options]);
+    let mut simulation = Simulation::new(Timestamp::UNIX_EPOCH, vec![options]);
     for (files, minutes) in [(files, 5), (edited, 6)] {
         let files = files.iter().map(|(path, text)| (path.clone(), Some(text.to_vec())));
         simulation.push("files", files.collect());

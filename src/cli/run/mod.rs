@@ -96,7 +96,7 @@ fn run_daemon(
     }
 }
 
-pub(crate) fn serve_failure(error: ServeError) -> Failure {
+pub fn serve_failure(error: ServeError) -> Failure {
     match error {
         ServeError::Connect(_) => Failure::unavailable(error),
         // The address and the directory are settings, and another process may use them.
@@ -106,7 +106,7 @@ pub(crate) fn serve_failure(error: ServeError) -> Failure {
 
 /// Resolves at the first SIGTERM or SIGINT, or with `terminal_closed`. After that, the next signal
 /// exits the process at once.
-pub(crate) fn stop_signal(terminal_closed: impl Future<Output = ()>) -> Result<impl Future<Output = ()>, Failure> {
+pub fn stop_signal(terminal_closed: impl Future<Output = ()>) -> Result<impl Future<Output = ()>, Failure> {
     let mut signals = StopSignals::listen()?;
     Ok(async move {
         let first = tokio::select! {

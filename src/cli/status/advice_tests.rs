@@ -25,16 +25,16 @@ use crate::rollout::state::recorded::RolloutState;
 use crate::simulation::Simulation;
 
 #[derive(Default)]
-pub(crate) struct Suggestions {
+pub struct Suggestions {
     /// How much longer than [`STATUS_DELAY`] faults can delay a status.
-    pub(crate) fault_delay: SignedDuration,
+    pub fault_delay: SignedDuration,
     /// The manifests of the agent, newest first.
     manifests: Vec<Object>,
-    pub(crate) working: BTreeSet<String>,
+    pub working: BTreeSet<String>,
     /// The errors in the last state, each with its beginning and its page.
     failing: BTreeMap<String, (Timestamp, String)>,
     /// Those that have outlasted [`STATUS_DELAY`].
-    pub(crate) lasting: BTreeMap<String, String>,
+    pub lasting: BTreeMap<String, String>,
 }
 
 /// For this long, the message of an agent can be about its previous state.
@@ -45,13 +45,13 @@ static COMMANDS: LazyLock<Regex> = LazyLock::new(|| {
 });
 
 /// What `serin status AGENT` prints before its tables.
-pub(crate) fn first_lines(view: &AgentView, now: Timestamp) -> String {
+pub fn first_lines(view: &AgentView, now: Timestamp) -> String {
     render_page(view, now).split("\n\n").next().unwrap().to_owned()
 }
 
 impl Suggestions {
     /// Tries the commands of `serin status`, and those in the text of `other` presentations.
-    pub(crate) fn try_all(&mut self, simulation: &Simulation, key: &AgentKey, other: &str) {
+    pub fn try_all(&mut self, simulation: &Simulation, key: &AgentKey, other: &str) {
         let now = simulation.clock.now();
         let before = std::mem::take(&mut self.failing);
         let lasting =

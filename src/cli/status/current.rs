@@ -17,17 +17,17 @@ use crate::report::view::AgentView;
 use crate::settings::{Environment, GivenSettings};
 
 /// An agent in the cluster.
-pub(crate) struct AgentInCluster {
-    pub(crate) status: AgentStatus,
+pub struct AgentInCluster {
+    pub status: AgentStatus,
     /// The source that it comes from. `None`: unknown, for example without the right to read it.
-    pub(crate) source: Option<SourceStatus>,
+    pub source: Option<SourceStatus>,
 }
 
 /// Reads an agent from the cluster.
 ///
 /// # Errors
 /// If the cluster cannot be reached, or does not have the agent.
-pub(crate) async fn live_agent(
+pub async fn live_agent(
     agent: &AgentKey,
     given: &GivenSettings,
     environment: &Environment,
@@ -45,15 +45,15 @@ pub(crate) async fn live_agent(
 }
 
 /// The status branch, as a clone knows it.
-pub(crate) struct BranchStatuses {
-    pub(crate) tip: CommitSha,
-    pub(crate) statuses: BTreeMap<AgentKey, AgentStatus>,
+pub struct BranchStatuses {
+    pub tip: CommitSha,
+    pub statuses: BTreeMap<AgentKey, AgentStatus>,
     /// When it was written, for people.
-    pub(crate) written: Option<String>,
+    pub written: Option<String>,
 }
 
 /// Reads the status of all agents from the status branch. `None`: the branch is still at `known`.
-pub(crate) async fn statuses_on_branch(
+pub async fn statuses_on_branch(
     given: &GivenSettings,
     environment: &Environment,
     known: Option<&CommitSha>,
@@ -71,7 +71,7 @@ pub(crate) async fn statuses_on_branch(
 ///
 /// # Errors
 /// If the branch cannot be read, or does not have the agent.
-pub(crate) async fn status_on_branch(
+pub async fn status_on_branch(
     agent: &AgentKey,
     given: &GivenSettings,
     environment: &Environment,

@@ -3,7 +3,7 @@
 //! It reads the cluster or the status branch, and does not need the daemon.
 
 #[cfg(test)]
-pub(crate) mod advice_tests;
+pub mod advice_tests;
 mod answers;
 mod cluster;
 mod current;
@@ -38,11 +38,10 @@ use crate::report::view;
 use crate::settings::{Environment, GivenSettings, setting_flags};
 use crate::text::render_columns;
 
-pub use crate::released::report::{AgentView, agent_views};
 pub use crate::report::{AgentPods, DecisionView, NextEvent, PodCounts, StepState, StepView, UnreadyPod};
-pub(crate) use current::{AgentInCluster, BranchStatuses, live_agent, status_on_branch, statuses_on_branch};
+pub use current::{AgentInCluster, BranchStatuses, live_agent, status_on_branch, statuses_on_branch};
 
-pub(crate) const EXAMPLES: &str = "\
+pub const EXAMPLES: &str = "\
 Examples:
   serin status                list all agents
   serin status shop/bot       show one agent

@@ -29,11 +29,11 @@ use crate::status_reader::{read_blob, read_blobs};
 /// How many rollouts of an agent are read.
 const MAX_ROLLOUTS: usize = 20;
 
-pub(crate) struct StatusBranchReader {
-    pub(crate) repository: StatusRepository,
-    pub(crate) branch: BranchName,
+pub struct StatusBranchReader {
+    pub repository: StatusRepository,
+    pub branch: BranchName,
     /// The branch that Serin follows.
-    pub(crate) config_branch: BranchName,
+    pub config_branch: BranchName,
     tip: CommitSha,
     statuses: BTreeMap<AgentKey, AgentStatus>,
     /// The agents whose status cannot be read, and why. They are not deleted.
@@ -42,7 +42,7 @@ pub(crate) struct StatusBranchReader {
     histories: Vec<(TreePath, BlobId)>,
 }
 
-pub(crate) enum StatusRepository {
+pub enum StatusRepository {
     Clone(Checkout),
     Remote(CommandMirror),
 }
@@ -72,7 +72,7 @@ impl StatusBranchReader {
     }
 
     /// Finds the branch.
-    pub(crate) async fn find(given: &GivenSettings, environment: &Environment) -> Result<Self, Failure> {
+    pub async fn find(given: &GivenSettings, environment: &Environment) -> Result<Self, Failure> {
         let found = Self::find_as_given(given, environment).await?;
         let files = found.repository.files();
         if given.text(BRANCH).is_some() {
@@ -146,7 +146,7 @@ impl StatusBranchReader {
     }
 
     /// The newest commit of the branch.
-    pub(crate) fn tip(&self) -> &CommitSha {
+    pub fn tip(&self) -> &CommitSha {
         &self.tip
     }
 
@@ -321,7 +321,7 @@ async fn branch_not_found(repository: &StatusRepository, branch: &BranchName) ->
 }
 
 /// Fetches a branch into a clone with the user's own git, which has their credentials.
-pub(crate) fn fetch_with_git(clone: &Path, branch: &BranchName) -> Result<(), String> {
+pub fn fetch_with_git(clone: &Path, branch: &BranchName) -> Result<(), String> {
     let Ok(checkout) = Checkout::find(clone) else { return Ok(()) };
     let remote = checkout.remote_of(MAIN_BRANCH);
     let tracking = format!("refs/remotes/{remote}/{branch}");

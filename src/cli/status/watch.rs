@@ -41,7 +41,7 @@ const REDRAW_INTERVAL: Duration = Duration::from_secs(1);
 const DEBOUNCE: Duration = Duration::from_millis(100);
 
 /// How often the status branch is fetched, and the state of Serin is read.
-pub(crate) const FETCH_INTERVAL: Duration = Duration::from_secs(5);
+pub const FETCH_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How many fetches have to fail in a row before the user is told. Another command may fetch into
 /// the same clone.
@@ -89,22 +89,22 @@ async fn watch_branch(
 }
 
 /// The error, if it has occurred [`REPORTED_FAILURES`] times in a row.
-pub(crate) fn repeated(error: Option<String>, failures: &mut u32) -> Option<String> {
+pub fn repeated(error: Option<String>, failures: &mut u32) -> Option<String> {
     *failures = if error.is_some() { failures.saturating_add(1) } else { 0 };
     error.filter(|_| *failures >= REPORTED_FAILURES)
 }
 
 /// The watches of the selected agents.
-pub(crate) struct WatchedCluster {
-    pub(crate) server: ApiServer,
+pub struct WatchedCluster {
+    pub server: ApiServer,
     /// The same server without watches, for periodic reads.
-    pub(crate) unwatched: ApiServer,
-    pub(crate) serin: SerinStates,
+    pub unwatched: ApiServer,
+    pub serin: SerinStates,
 }
 
 impl WatchedCluster {
     /// Watches what the status of an agent needs, and `more`. Waits for the first lists.
-    pub(crate) async fn connect(
+    pub async fn connect(
         given: &GivenSettings,
         selection: &Selection,
         environment: &Environment,

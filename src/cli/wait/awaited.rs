@@ -9,7 +9,7 @@ use crate::ids::{BranchName, CommitSha, TreePath};
 use crate::rollout::status::details::{CommitDetails, CommitProgress, ReleaseDetails};
 
 /// The questions that a [`Repository`] answers only up to a limit.
-pub(crate) trait GitLog {
+pub trait GitLog {
     /// The last fetched commit of a branch.
     fn fetched_tip(&self, branch: &BranchName) -> Result<CommitSha, Failure>;
 
@@ -39,12 +39,12 @@ impl GitLog for UserClone {
 }
 
 #[derive(Clone)]
-pub(crate) struct AwaitedCommits {
-    pub(crate) repository: Arc<dyn Repository>,
+pub struct AwaitedCommits {
+    pub repository: Arc<dyn Repository>,
     /// The commit before the awaited ones.
-    pub(crate) base: Option<CommitSha>,
+    pub base: Option<CommitSha>,
     /// The last awaited one.
-    pub(crate) commit: CommitSha,
+    pub commit: CommitSha,
 }
 
 impl AwaitedCommits {

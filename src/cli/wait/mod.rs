@@ -21,7 +21,7 @@ mod replay;
 mod revert_paths;
 mod siblings;
 #[cfg(test)]
-pub(crate) mod simulated;
+pub mod simulated;
 mod source;
 mod tool_sync;
 
@@ -50,7 +50,7 @@ use crate::text::{one_line, some_of};
 use awaited::AwaitedCommits;
 use source::{AwaitedSource, RecordPlace};
 
-pub(crate) const EXAMPLES: &str = "\
+pub const EXAMPLES: &str = "\
 Examples:
   git push && serin wait                   wait for the current commit
   serin wait shop/bot --commit 4f2a1c9     report one agent's result, even for a past rollout
@@ -58,7 +58,7 @@ Examples:
   serin wait shop/bot --in-cluster         wait for the verdict on what is deployed now, as in a hook
   git push && serin wait shop/bot --in-cluster --commit HEAD";
 
-pub(crate) const HELP: &str = "\
+pub const HELP: &str = "\
 The command reads the status branches with your git binary, and does not need cluster access.
 With --in-cluster, it reads the cluster instead.
 
@@ -111,7 +111,7 @@ pub struct WaitArgs {
 
 /// The released [`WaitArgs`], and later flags.
 #[derive(Debug, clap::Args)]
-pub(crate) struct WaitCommand {
+pub struct WaitCommand {
     // It comes first, because `common` takes the value out of the matches.
     #[command(flatten)]
     commit: GivenCommit,

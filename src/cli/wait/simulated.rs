@@ -51,7 +51,7 @@ impl GitLog for SimulatedLog<'_> {
 }
 
 /// Reads a simulated cluster without the faults and the lag that the controller gets.
-pub(crate) struct LiveObjects<'a>(pub(crate) &'a SimulatedCluster);
+pub struct LiveObjects<'a>(pub &'a SimulatedCluster);
 
 #[async_trait]
 impl ClusterReader for LiveObjects<'_> {
@@ -88,21 +88,16 @@ fn awaited(simulation: &Simulation, base: Option<&CommitSha>, commit: &CommitSha
     AwaitedCommits { base: base.cloned().or_else(parent), commit: commit.clone(), repository: Arc::new(clone) }
 }
 
-pub(crate) struct GitWait {
+pub struct GitWait {
     /// `None`: it goes on.
-    pub(crate) status: Option<ExitStatus>,
-    pub(crate) output: String,
+    pub status: Option<ExitStatus>,
+    pub output: String,
     /// Whether it says that the commit may change the agent later.
-    pub(crate) is_unknown: bool,
+    pub is_unknown: bool,
 }
 
 /// `serin wait AGENT --commit COMMIT --since BASE`.
-pub(crate) fn wait_in_git(
-    simulation: &Simulation,
-    agent: &AgentKey,
-    base: Option<&CommitSha>,
-    commit: &CommitSha,
-) -> GitWait {
+pub fn wait_in_git(simulation: &Simulation, agent: &AgentKey, base: Option<&CommitSha>, commit: &CommitSha) -> GitWait {
     let awaited = awaited(simulation, base, commit);
     let options = &simulation.controller.sources.iter().next().unwrap().options;
     let status_branch = &options.status.as_ref().unwrap().0;
@@ -128,7 +123,7 @@ pub(crate) fn wait_in_git(
 
 /// `serin wait AGENT --in-cluster --commit COMMIT`, if `change` is the last one of `revertPaths`
 /// up to that commit. `None`: the command notes that it does not know the commit's result.
-pub(crate) fn wait_in_cluster(
+pub fn wait_in_cluster(
     simulation: &Simulation,
     agent: &AgentKey,
     change: &CommitSha,

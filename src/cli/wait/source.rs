@@ -21,15 +21,15 @@ use crate::status_reader::read_file;
 use crate::text::some_of;
 
 /// Where a cluster publishes the record of a source.
-pub(crate) struct RecordPlace {
-    pub(crate) status_branch: BranchName,
-    pub(crate) file: TreePath,
+pub struct RecordPlace {
+    pub status_branch: BranchName,
+    pub file: TreePath,
     /// What follows the name of an object, if there are several clusters.
-    pub(crate) suffix: String,
+    pub suffix: String,
 }
 
 /// A source of one cluster that applies the commit.
-pub(crate) struct AwaitedSource {
+pub struct AwaitedSource {
     pub(super) place: RecordPlace,
     pub(super) awaited: AwaitedCommits,
     pub(super) manifests: ManifestReader,
@@ -55,11 +55,7 @@ pub(crate) struct AwaitedSource {
 }
 
 impl AwaitedSource {
-    pub(crate) async fn new(
-        place: RecordPlace,
-        record: &SourceRecord,
-        awaited: &AwaitedCommits,
-    ) -> Result<Self, Failure> {
+    pub async fn new(place: RecordPlace, record: &SourceRecord, awaited: &AwaitedCommits) -> Result<Self, Failure> {
         let mut manifests = ManifestReader::new(awaited.repository.clone(), record);
         let (changes, broken) =
             manifests.changes(awaited.base.as_ref(), &awaited.commit).await.map_err(repository_failure)?;
@@ -148,7 +144,7 @@ impl AwaitedSource {
     }
 
     /// Keeps the changes in a namespace. With an agent, keeps it and the objects that it may use.
-    pub(crate) async fn select(&mut self, namespace: Option<&str>, agent: Option<&AgentKey>) -> Result<(), Failure> {
+    pub async fn select(&mut self, namespace: Option<&str>, agent: Option<&AgentKey>) -> Result<(), Failure> {
         let namespace = agent.map(|agent| agent.namespace.as_str()).or(namespace);
         let is_meant = |key: &ObjectKey| {
             namespace.is_none_or(|namespace| key.namespace == namespace)
@@ -167,7 +163,7 @@ impl AwaitedSource {
     }
 
     /// Reads the new commits of the status branch. Returns each change with its name.
-    pub(crate) async fn results(&mut self, log: &dyn GitLog) -> Result<Vec<(String, ChangeResult)>, Failure> {
+    pub async fn results(&mut self, log: &dyn GitLog) -> Result<Vec<(String, ChangeResult)>, Failure> {
         let tip = log.fetched_tip(&self.place.status_branch)?;
         self.replay(log, &tip).await?;
         let name = |key: &ObjectKey| key.as_agent().map_or_else(|| key.to_string(), |agent| agent.to_string());
@@ -182,7 +178,7 @@ impl AwaitedSource {
     }
 
     /// Whether a tool has deployed the commit without a change of its agent.
-    pub(crate) fn has_unchanged(&self) -> bool {
+    pub fn has_unchanged(&self) -> bool {
         self.syncs.iter().any(|sync| matches!(sync.state, SyncProgress::Unchanged))
     }
 
@@ -193,7 +189,7 @@ impl AwaitedSource {
     }
 
     /// The agents of which it is unknown whether the commit changes them.
-    pub(crate) fn unknown_agents(&self) -> impl Iterator<Item = &AgentKey> {
+    pub fn unknown_agents(&self) -> impl Iterator<Item = &AgentKey> {
         let is_unknown = |sync: &&AwaitedSync| {
             matches!(sync.state, SyncProgress::Unknown) && (sync.reach == FileReach::Possible || sync.before.is_some())
         };

@@ -43,7 +43,7 @@ impl Connection {
     }
 
     /// Names the cluster for a person who confirms an action.
-    pub(crate) fn describe(&self) -> String {
+    pub fn describe(&self) -> String {
         let (path, context) = self.path_and_context();
         let current = || path.map_or_else(Kubeconfig::read, Kubeconfig::read_from).ok()?.current_context;
         context.cloned().or_else(current).map_or_else(|| "this cluster".to_owned(), |name| format!("context {name:?}"))

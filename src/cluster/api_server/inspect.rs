@@ -72,7 +72,7 @@ impl ApiServer {
     }
 
     /// The last lines that a container has logged.
-    pub(crate) async fn pod_log(&self, pod: &Object, container: &str, lines: u32) -> Result<String, ClusterError> {
+    pub async fn pod_log(&self, pod: &Object, container: &str, lines: u32) -> Result<String, ClusterError> {
         self.text_of_pod(pod, &format!("/log?container={container}&tailLines={lines}")).await
     }
 

@@ -153,7 +153,7 @@ impl ApiServer {
     }
 
     /// Why the first list of a kind has failed, unless that kind is optional and forbidden.
-    pub(crate) fn first_failure(&self) -> Option<ClusterError> {
+    pub fn first_failure(&self) -> Option<ClusterError> {
         self.informers.values().flatten().find_map(|informer| match informer.state() {
             WatchState::Failing(ClusterError::Forbidden { .. }) if informer.watched.is_optional => None,
             WatchState::Failing(error) => Some(error),

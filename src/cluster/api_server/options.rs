@@ -73,7 +73,7 @@ impl WatchedKind {
     }
 
     /// This watch, and one of the objects with any value of `label`. A selector cannot say "or".
-    pub(crate) fn or_with_label(self, label: &'static str) -> [Self; 2] {
+    pub fn or_with_label(self, label: &'static str) -> [Self; 2] {
         [self.clone(), Self { label: Some((label, LabelRule::Exists)), ..self }]
     }
 
@@ -97,7 +97,7 @@ impl WatchedKind {
     /// Stores only the managers' names in `metadata.managedFields`. Only a writer needs the rest,
     /// which can be half of an object.
     #[must_use]
-    pub(crate) fn read_only(self) -> Self {
+    pub fn read_only(self) -> Self {
         Self { is_read_only: true, ..self }
     }
 

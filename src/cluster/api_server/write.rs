@@ -22,13 +22,13 @@ impl ApiServer {
     }
 
     /// Creates an object that nobody applies later. That needs only the permission `create`.
-    pub(crate) async fn post(&self, object: &Object) -> Result<Arc<Object>, ClusterError> {
+    pub async fn post(&self, object: &Object) -> Result<Arc<Object>, ClusterError> {
         let response = self.send(&object.key(), &ApiOperation::Create { body: &object.clone().into_value() }).await?;
         self.store(&object.kind(), response.body)
     }
 
     /// Patches an object, whatever its resource version is.
-    pub(crate) async fn merge(&self, key: &ObjectKey, patch: &Value) -> Result<(), ClusterError> {
+    pub async fn merge(&self, key: &ObjectKey, patch: &Value) -> Result<(), ClusterError> {
         self.send(key, &ApiOperation::Merge { patch, part: Part::Main, mode: ApplyMode::Persist }).await.map(drop)
     }
 

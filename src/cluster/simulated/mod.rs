@@ -130,7 +130,7 @@ impl SimulatedCluster {
     }
 
     /// A new cluster that has copies of the objects and pods of this one.
-    pub(crate) fn fork(&self, clock: Arc<dyn Clock>) -> Self {
+    pub fn fork(&self, clock: Arc<dyn Clock>) -> Self {
         Self { clock, state: Mutex::new(self.state.lock().fork()) }
     }
 
@@ -155,7 +155,7 @@ impl SimulatedCluster {
 
     /// Lets that controller answer in another way.
     #[cfg(test)]
-    pub(crate) fn set_gateway_rule(&self, rule: store::GatewayRule) {
+    pub fn set_gateway_rule(&self, rule: store::GatewayRule) {
         let mut state = self.state.lock();
         state.gateway_rule = Some(rule);
         gateway::restart(&mut state);
@@ -283,7 +283,7 @@ impl SimulatedCluster {
 
     /// [`Self::edit`] for the status.
     #[cfg(test)]
-    pub(crate) fn edit_status(&self, manager: &str, key: &ObjectKey, change: impl FnOnce(&mut Object)) {
+    pub fn edit_status(&self, manager: &str, key: &ObjectKey, change: impl FnOnce(&mut Object)) {
         let edited = self.state.lock().update(manager, key, Part::Status, self.clock.now(), Writer::Other, change);
         edited.expect("the object exists");
     }
@@ -308,7 +308,7 @@ impl SimulatedCluster {
     }
 
     /// Applies an object as `kubectl apply --server-side` does: the fields of other managers stay.
-    pub(crate) fn apply_as(&self, manager: &str, object: &Object) -> Result<(), ClusterError> {
+    pub fn apply_as(&self, manager: &str, object: &Object) -> Result<(), ClusterError> {
         let now = self.clock.now();
         let key = object.key();
         let mut state = self.state.lock();
@@ -320,7 +320,7 @@ impl SimulatedCluster {
     }
 
     /// Creates an object, or replaces all of it, as another tool does.
-    pub(crate) fn deploy(&self, object: &Object) -> Result<Arc<Object>, ClusterError> {
+    pub fn deploy(&self, object: &Object) -> Result<Arc<Object>, ClusterError> {
         match self.live(&object.key()) {
             Some(_) => self.edit("helm", &object.key(), |live| live.clone_from(object)),
             None => self.create("helm", object),
@@ -328,17 +328,17 @@ impl SimulatedCluster {
     }
 
     /// The name of the stable Deployment of an agent.
-    pub(crate) fn stable_name(&self, agent: &AgentKey) -> String {
+    pub fn stable_name(&self, agent: &AgentKey) -> String {
         self.live(&ObjectKey::agent(agent)).map_or_else(|| agent.name.clone(), |live| stable_name(&live))
     }
 
     /// The workload of an `agent`, if it runs in place.
-    pub(crate) fn workload_in_place(&self, agent: &AgentKey) -> Option<ObjectKey> {
+    pub fn workload_in_place(&self, agent: &AgentKey) -> Option<ObjectKey> {
         tested_workload(&*self.live(&ObjectKey::agent(agent))?)
     }
 
     /// The Deployment with this name, unless only a StatefulSet has it.
-    pub(crate) fn workload_key(&self, namespace: &str, name: &str) -> ObjectKey {
+    pub fn workload_key(&self, namespace: &str, name: &str) -> ObjectKey {
         let stateful_set = ObjectKey::new(STATEFUL_SET, namespace, name);
         let deployment = ObjectKey::new(Kind::DEPLOYMENT, namespace, name);
         if self.live(&deployment).is_none() && self.live(&stateful_set).is_some() { stateful_set } else { deployment }
@@ -440,7 +440,7 @@ impl SimulatedCluster {
 
     /// How many objects all lists have returned.
     #[cfg(test)]
-    pub(crate) fn listed_objects(&self) -> usize {
+    pub fn listed_objects(&self) -> usize {
         self.state.lock().listed_objects
     }
 }

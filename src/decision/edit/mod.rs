@@ -121,18 +121,14 @@ pub fn find_object<'a>(
 }
 
 /// The documents of a file that are not empty, with their positions.
-pub(crate) fn read_documents(file: &TreePath, bytes: &[u8]) -> Result<Vec<Node>, Box<Diagnostic>> {
+pub fn read_documents(file: &TreePath, bytes: &[u8]) -> Result<Vec<Node>, Box<Diagnostic>> {
     let text = decode(bytes).map_err(|error| Diagnostic::of_file(file, Position::START, error.to_string()))?;
     Ok(nodes(file, &text)?.into_iter().map(|(.., node)| node).collect())
 }
 
 /// The objects in manifests that another tool applies. Other documents are skipped. The error has
 /// no snippet, because rendered Secrets have their real values.
-pub(crate) fn read_objects(
-    file: &TreePath,
-    bytes: &[u8],
-    default_namespace: &str,
-) -> Result<Vec<Object>, Box<Diagnostic>> {
+pub fn read_objects(file: &TreePath, bytes: &[u8], default_namespace: &str) -> Result<Vec<Object>, Box<Diagnostic>> {
     let values = read_documents(file, bytes)?.into_iter().map(Node::into_value);
     let values = values.flat_map(|value| value["items"].as_array().cloned().unwrap_or_else(|| vec![value]));
     let mut objects = Vec::from_iter(values.filter_map(|value| Object::from_value(value).ok()));
@@ -157,7 +153,7 @@ fn nodes(file: &TreePath, text: &str) -> Result<Vec<PlacedNode>, Box<Diagnostic>
 }
 
 /// Changes the document `index` of [`read_documents`], which need not be an object.
-pub(crate) fn edit_document(
+pub fn edit_document(
     file: &TreePath,
     bytes: &[u8],
     index: usize,
@@ -175,7 +171,7 @@ pub(crate) fn edit_document(
 }
 
 /// An object as a YAML document.
-pub(crate) fn render_object(object: &Value) -> String {
+pub fn render_object(object: &Value) -> String {
     render::document(object, &TreePath::new("new.yaml")) + "\n"
 }
 

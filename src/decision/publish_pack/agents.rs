@@ -11,21 +11,21 @@ use crate::manifest::Desired;
 use crate::object::{Kind, Object};
 
 /// Which agents the user means.
-pub(crate) struct AgentChoice<'a> {
+pub struct AgentChoice<'a> {
     /// The names of `--agent`.
-    pub(crate) named: &'a [String],
+    pub named: &'a [String],
     /// The agents that are meant if none is named. `None`: all that use the pack.
-    pub(crate) default: Option<&'a BTreeSet<AgentKey>>,
-    pub(crate) edits: &'a EditChoice,
+    pub default: Option<&'a BTreeSet<AgentKey>>,
+    pub edits: &'a EditChoice,
 }
 
 /// Which agents get the new version in their spec, and not as `spec.rollout.candidate`.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct EditChoice {
+pub struct EditChoice {
     /// `--as-edit`: the agents with `on-edit: rollout` get an edit too.
-    pub(crate) is_asked_for: bool,
+    pub is_asked_for: bool,
     /// What the settings of their source say about agents without the annotation.
-    pub(crate) of_source: BTreeMap<AgentKey, OnEdit>,
+    pub of_source: BTreeMap<AgentKey, OnEdit>,
 }
 
 impl EditChoice {
@@ -46,23 +46,23 @@ impl EditChoice {
 }
 
 /// The agents that get the new version.
-pub(crate) struct ChosenAgents {
-    pub(crate) agents: Vec<AgentKey>,
+pub struct ChosenAgents {
+    pub agents: Vec<AgentKey>,
     /// The agents among `agents` that get it in their spec.
-    pub(crate) as_edit: BTreeSet<AgentKey>,
+    pub as_edit: BTreeSet<AgentKey>,
     /// What the user may not expect.
-    pub(crate) notes: Vec<String>,
+    pub notes: Vec<String>,
 }
 
 /// Why an agent that the user has named cannot get the new version.
-pub(crate) enum BadAgent {
+pub enum BadAgent {
     NotFound(String),
     WithoutSteps(String),
 }
 
 impl AgentChoice<'_> {
     /// Chooses among the users of `pack`, for its new `version`.
-    pub(crate) fn choose(&self, desired: &Desired, pack: &Object, version: &str) -> Result<ChosenAgents, BadAgent> {
+    pub fn choose(&self, desired: &Desired, pack: &Object, version: &str) -> Result<ChosenAgents, BadAgent> {
         let (name, namespace) = (pack.text("/spec/packName").unwrap_or_default(), pack.namespace());
         let mut all = BTreeMap::new();
         for agent in users(desired, pack) {
@@ -103,7 +103,7 @@ impl AgentChoice<'_> {
 }
 
 /// The agents that use any version of a pack.
-pub(crate) fn users(desired: &Desired, pack: &Object) -> Vec<Arc<Object>> {
+pub fn users(desired: &Desired, pack: &Object) -> Vec<Arc<Object>> {
     let beside =
         desired.objects.iter().filter(|(key, _)| key.kind == Kind::AGENT_RUNTIME && key.namespace == pack.namespace());
     let agents = beside.map(|(_, manifest)| manifest.object());

@@ -16,9 +16,9 @@ use crate::ids::{AgentKey, TreePath};
 use crate::manifest::Desired;
 use crate::object::{Kind, Object, ObjectKey};
 
-pub(crate) use agents::{AgentChoice, BadAgent, ChosenAgents, EditChoice, users};
-pub(crate) use other_changes::other_change;
-pub(crate) use version::new_version;
+pub use agents::{AgentChoice, BadAgent, ChosenAgents, EditChoice, users};
+pub use other_changes::other_change;
+pub use version::new_version;
 
 /// A new version of a PromptPack.
 #[derive(Clone, Debug)]
@@ -55,7 +55,7 @@ pub struct ManifestFiles<'a> {
 
 impl NewPackVersion {
     /// Gives a ConfigMap the files of the new version, which lacks those in `removed`.
-    pub(crate) fn set_files(&self, config_map: &mut Object, removed: &BTreeSet<String>) {
+    pub fn set_files(&self, config_map: &mut Object, removed: &BTreeSet<String>) {
         self.content.iter().for_each(|(file, text)| config_map.set(&["data", file], text.as_str()));
         if let Some(data) = config_map.fields_mut().get_mut("data").and_then(Value::as_object_mut) {
             data.retain(|file, _| !removed.contains(file));
@@ -64,7 +64,7 @@ impl NewPackVersion {
 
     /// Edits the manifests for a version that lacks the files in `removed`. The agents in `as_edit`
     /// get it in their spec.
-    pub(crate) fn edit_without(
+    pub fn edit(
         &self,
         removed: &BTreeSet<String>,
         as_edit: &BTreeSet<AgentKey>,
@@ -94,7 +94,7 @@ impl NewPackVersion {
     }
 
     /// Makes it the candidate of an agent, or with `as_edit` the version in its spec.
-    pub(crate) fn set_reference(&self, agent: &mut Object, as_edit: bool) {
+    pub fn set_reference(&self, agent: &mut Object, as_edit: bool) {
         let reference = json!({"name": self.name, "version": self.version});
         match as_edit {
             true => agent.set(&["spec", "promptPackRef"], reference),
@@ -102,12 +102,12 @@ impl NewPackVersion {
         }
     }
 
-    pub(crate) fn name_of_copy(&self, name: &str) -> String {
+    pub fn name_of_copy(&self, name: &str) -> String {
         new_name(name, &self.old_version, &self.version)
     }
 
     /// A path with this version in place of the old one. `None`: it does not contain the old one.
-    pub(crate) fn with_version(&self, path: &str) -> Option<String> {
+    pub fn with_version(&self, path: &str) -> Option<String> {
         with_version(path, &self.old_version, &self.version)
     }
 }
@@ -138,7 +138,7 @@ impl ManifestFiles<'_> {
 /// Copies the PromptPack or the ConfigMap `key` in `file` for the `new` version, and returns the
 /// file with the copy. If the path of `file` contains the old version, the copy goes to the same
 /// path with the new version. Otherwise it goes to `file`, or to a new file if that is JSON.
-pub(crate) fn add_copy(
+pub fn add_copy(
     new: &NewPackVersion,
     removed: &BTreeSet<String>,
     (file, key): (&TreePath, &ObjectKey),
@@ -290,7 +290,7 @@ spec:
             restored: restored.collect(),
             agents: vec![AgentKey::new("default", "agent")],
         };
-        new.edit(&mut edited).unwrap();
+        new.edit(&BTreeSet::new(), &BTreeSet::new(), &mut edited).unwrap();
         let text = |(path, text): (TreePath, Vec<u8>)| (path.as_str().to_owned(), String::from_utf8(text).unwrap());
         edited.edited.into_iter().map(text).collect()
     }

@@ -7,12 +7,7 @@ use crate::manifest::{Desired, assemble};
 use crate::object::ObjectKey;
 
 /// An object that differs between two contents of a file, and is not among the `expected` ones.
-pub(crate) fn other_change(
-    path: &TreePath,
-    contents: [&[u8]; 2],
-    expected: &[ObjectKey],
-    rules: &Rules,
-) -> Option<ObjectKey> {
+pub fn other_change(path: &TreePath, contents: [&[u8]; 2], expected: &[ObjectKey], rules: &Rules) -> Option<ObjectKey> {
     let [before, now] = contents.map(|text| assemble([load_file(path, text, rules)]));
     let object = |desired: &Desired, key: &ObjectKey| desired.objects.get(key).map(|manifest| manifest.object());
     let mut others = before.objects.keys().chain(now.objects.keys()).filter(|key| !expected.contains(key));

@@ -8,7 +8,7 @@ use crate::object::{Kind, Object, ObjectKey};
 
 /// The version to publish, as a copy of `pack`, which had `old_version` before somebody edited it.
 /// `in_prompts` is the version in the new `pack.json`. `Err`: the `requested` one exists.
-pub(crate) fn new_version(
+pub fn new_version(
     desired: &Desired,
     pack: &Object,
     old_version: &str,

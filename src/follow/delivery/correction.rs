@@ -16,7 +16,7 @@ use crate::rollout::state::delivery::WaitingCorrection;
 const LIMIT: SignedDuration = SignedDuration::from_mins(15);
 
 /// Whether the last commit could be a new correction. Only then does a pass read its edits.
-pub(crate) fn may_wait(seen: &FollowInput<'_>) -> bool {
+pub fn may_wait(seen: &FollowInput<'_>) -> bool {
     let is_idle = seen.tool.activity.as_ref().is_some_and(|activity| activity.phase == ToolPhase::Idle);
     !is_idle
         && seen.before.delivery.correction.is_none()

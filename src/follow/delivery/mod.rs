@@ -8,10 +8,10 @@
 //! | `log` | what has become of each recent commit |
 //! | `promotion` | which of these commits still wait for the end of their promotion |
 
-pub(crate) mod correction;
+pub mod correction;
 mod log;
-pub(crate) mod partial;
-pub(crate) mod problem;
+pub mod partial;
+pub mod problem;
 mod promotion;
 
 use std::collections::BTreeMap;
@@ -24,20 +24,20 @@ use crate::rollout::state::followed::DeployRecord;
 
 /// What a pass has found out for the [`DeliveryRecord`].
 #[derive(Default)]
-pub(crate) struct DeliveryInput {
+pub struct DeliveryInput {
     /// The recorded log, with the new commits of the branch.
-    pub(crate) log: Vec<TrackedChange>,
-    pub(crate) partial: Option<PartialRelease>,
+    pub log: Vec<TrackedChange>,
+    pub partial: Option<PartialRelease>,
     /// Whether the last commit changes the candidate again. See [`correction::may_wait`].
-    pub(crate) is_corrected: bool,
+    pub is_corrected: bool,
     /// See [`DeliveryRecord::overrides`]. Only a search of the history sets this.
-    pub(crate) overrides: Option<String>,
+    pub overrides: Option<String>,
     /// The current stamp of the Deployment. The recorded version keeps its original stamp.
-    pub(crate) stamp: ReleaseStamp,
+    pub stamp: ReleaseStamp,
     /// The commit in the annotation `serin.dev/revision`.
-    pub(crate) named: Option<CommitSha>,
+    pub named: Option<CommitSha>,
     /// Whether Serin has fetched it. Until then, nothing says what it changes.
-    pub(crate) is_named_fetched: bool,
+    pub is_named_fetched: bool,
 }
 
 /// Completes a `record` whose other fields are decided.

@@ -15,7 +15,7 @@ use crate::rollout::state::delivery::PartialRelease;
 const LIMIT: SignedDuration = SignedDuration::from_mins(30);
 
 /// The wait for the rest of the version that a `deployment` has. `None`: that version counts.
-pub(crate) fn of(seen: &FollowInput<'_>, deployment: &Object) -> Option<PartialRelease> {
+pub fn of(seen: &FollowInput<'_>, deployment: &Object) -> Option<PartialRelease> {
     if !seen.is_new() {
         return None;
     }

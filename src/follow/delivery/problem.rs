@@ -53,17 +53,17 @@ pub(super) fn of(seen: &FollowInput<'_>, record: &DeployRecord) -> Option<ToolPr
 }
 
 /// An error of a tool, and the commit that it may be about.
-pub(crate) struct SeenError<'a> {
-    pub(crate) reporter: &'a str,
-    pub(crate) error: &'a ToolError,
-    pub(crate) commit: Option<&'a CommitSha>,
+pub struct SeenError<'a> {
+    pub reporter: &'a str,
+    pub error: &'a ToolError,
+    pub commit: Option<&'a CommitSha>,
     /// Whether no other commit can be the cause.
-    pub(crate) is_certain: bool,
+    pub is_certain: bool,
 }
 
 impl SeenError<'_> {
     /// The problem, which is final only after it has lasted since the one `before`.
-    pub(crate) fn problem(&self, before: Option<&ToolProblem>, now: Timestamp) -> ToolProblem {
+    pub fn problem(&self, before: Option<&ToolProblem>, now: Timestamp) -> ToolProblem {
         let Self { reporter, error, commit, is_certain } = *self;
         let same = before.filter(|before| before.commit.as_ref() == commit && before.reason == error.reason);
         let since = same.map_or(now, |before| before.since);

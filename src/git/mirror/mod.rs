@@ -84,12 +84,12 @@ impl Mirror {
     }
 
     /// Logs in with the tokens of `issuer`.
-    pub(crate) fn with_issuer(self, issuer: Option<Arc<dyn TokenIssuer>>) -> Self {
+    pub fn with_issuer(self, issuer: Option<Arc<dyn TokenIssuer>>) -> Self {
         Self { issuer, ..self }
     }
 
     /// Signs the status branch with the private SSH key in this file.
-    pub(crate) fn with_status_key(self, status_key: Option<PathBuf>) -> Self {
+    pub fn with_status_key(self, status_key: Option<PathBuf>) -> Self {
         Self { status_key, ..self }
     }
 

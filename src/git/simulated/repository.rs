@@ -73,7 +73,7 @@ impl SimulatedRepository {
     }
 
     /// A new remote that has a copy of the history of this one, and a mirror of it.
-    pub(crate) fn fork(&self) -> Self {
+    pub fn fork(&self) -> Self {
         let fork = Self::new(&*self.remote.address, self.local.revision.clone());
         fork.remote.state().history = self.remote.state().history.clone();
         fork
@@ -81,7 +81,7 @@ impl SimulatedRepository {
 
     /// The mirror of another source in the same process. It has its own commits, and the same
     /// faults.
-    pub(crate) fn of_other_source(&self) -> Self {
+    pub fn of_other_source(&self) -> Self {
         let LocalState { revision, faults, .. } = &*self.local;
         let local = LocalState { faults: Arc::clone(faults), ..LocalState::new(revision.clone()) };
         Self { remote: self.remote.clone(), local: Arc::new(local) }
@@ -149,7 +149,7 @@ impl SimulatedRepository {
     }
 
     /// The edits that lead from the commit `before` to the commit `after`.
-    pub(crate) fn edits_between(&self, before: &CommitSha, after: &CommitSha) -> BTreeMap<TreePath, Option<Vec<u8>>> {
+    pub fn edits_between(&self, before: &CommitSha, after: &CommitSha) -> BTreeMap<TreePath, Option<Vec<u8>>> {
         let (before, after) = (self.files(before), self.files(after));
         let changed = before.keys().chain(after.keys()).filter(|path| before.get(*path) != after.get(*path));
         changed.map(|path| (path.clone(), after.get(path).map(|text| text.to_vec()))).collect()

@@ -3,7 +3,7 @@
 //! [`Assembly::update`] moves from one commit to the next. Unchanged objects are shared between the
 //! two, so that a push with one change does not validate and compare everything again.
 
-pub(crate) mod content;
+pub mod content;
 mod workloads;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -47,7 +47,7 @@ pub struct Desired {
 
 impl Desired {
     /// Why an object is not created, although it has a valid manifest. `None`: it is.
-    pub(crate) fn why_unbuilt(&self, key: &ObjectKey) -> Option<String> {
+    pub fn why_unbuilt(&self, key: &ObjectKey) -> Option<String> {
         why_unbuilt(key, &self.objects.get(key)?.file, &self.unbuilt)
     }
 
@@ -85,11 +85,11 @@ impl Desired {
 
 /// The objects of a commit that are left to another tool, each with its digest.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct SkippedObjects(pub(crate) BTreeMap<ObjectKey, String>);
+pub struct SkippedObjects(pub BTreeMap<ObjectKey, String>);
 
 impl SkippedObjects {
     /// Names all of them. `None`: there are none.
-    pub(crate) fn note(&self) -> Option<String> {
+    pub fn note(&self) -> Option<String> {
         let names = Vec::from_iter(self.0.keys().map(|key| format!("{} {:?}", key.kind.kind, key.name))).join(", ");
         (!names.is_empty()).then(|| format!("skipped, so Serin neither applies nor runs them: {names}"))
     }
@@ -121,7 +121,7 @@ impl Assembly {
         &self.desired
     }
 
-    pub(crate) fn skipped(&self) -> SkippedObjects {
+    pub fn skipped(&self) -> SkippedObjects {
         SkippedObjects(self.files.values().flat_map(|file| file.skipped.iter().cloned()).collect())
     }
 

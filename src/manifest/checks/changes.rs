@@ -57,7 +57,7 @@ pub fn check_edits(
 
 /// Warns of edits of the pods, such as a new image, that skip the steps of their agent. They are
 /// common without `rollout-all`, so they are no findings of `serin check`.
-pub(crate) fn check_edits_of_pods(
+pub fn check_edits_of_pods(
     desired: &Desired,
     before: &Desired,
     read: impl FnMut(&TreePath) -> Option<Vec<u8>>,
@@ -115,7 +115,7 @@ fn waiting_edits(before: &Object, now: &Object) -> Vec<&'static str> {
 
 /// The agents whose versions include the content of an object, and those that name the object
 /// itself.
-pub(crate) fn users_of(desired: &Desired, shared: &ObjectKey) -> [Vec<AgentKey>; 2] {
+pub fn users_of(desired: &Desired, shared: &ObjectKey) -> [Vec<AgentKey>; 2] {
     let [mut with_copy, mut others] = [Vec::new(), Vec::new()];
     for (agent, manifest) in desired.objects.iter().filter_map(|(key, it)| Some((key.as_agent()?, it.object()))) {
         if VersionContent::of(&manifest).is_some_and(|content| content.items.iter().any(|item| item.key() == *shared)) {

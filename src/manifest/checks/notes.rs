@@ -13,7 +13,7 @@ use crate::ids::Weight;
 use crate::manifest::assemble::Desired;
 use crate::object::{Kind, Object, ObjectKey};
 
-pub(crate) fn manifest_notes(desired: &Desired) -> Vec<String> {
+pub fn manifest_notes(desired: &Desired) -> Vec<String> {
     let mut notes = Vec::new();
     for (key, manifest) in of_kind(desired, &Kind::AGENT_RUNTIME) {
         let agent = manifest.object();

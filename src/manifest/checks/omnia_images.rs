@@ -22,7 +22,7 @@ const A2A_KEYS: [&str; 3] = ["OPENAI_API_KEY", "ANTHROPIC_API_KEY", "GOOGLE_API_
 const SIGN_IN_VARIABLES: [&str; 2] = ["OMNIA_FACADE_ALLOW_UNAUTHENTICATED", "OMNIA_MGMT_PLANE_JWKS_URL"];
 
 /// Checks the agents that `is_checked` selects. `read` returns the contents of a file.
-pub(crate) fn check_images(
+pub fn check_images(
     desired: &Desired,
     is_checked: impl Fn(&ObjectKey) -> bool,
     read: impl FnMut(&TreePath) -> Option<Vec<u8>>,

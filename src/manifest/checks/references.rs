@@ -179,7 +179,7 @@ pub fn add_positions(found: &mut [Diagnostic], mut read: impl FnMut(&TreePath) -
 
 /// The error for a change of the PromptPack `version`, which agents use. `command` makes a new
 /// version, if the source has such a command.
-pub(crate) fn changed_in_use(key: &ObjectKey, manifest: &Manifest, version: &str, command: Option<&str>) -> Diagnostic {
+pub fn changed_in_use(key: &ObjectKey, manifest: &Manifest, version: &str, command: Option<&str>) -> Diagnostic {
     let field = if key.kind == Kind::CONFIG_MAP { "data" } else { "spec" };
     let message = format!("{version} is in use and cannot change");
     about_field(key, manifest, CheckRule::PackInUse, field, message).hint(how_to_publish(command))
@@ -198,7 +198,7 @@ pub fn rejected_before(key: &ObjectKey, manifest: &Manifest, message: String) ->
 
 /// The warning that a field of an object names one that does not exist, unless an annotation turns
 /// it off.
-pub(crate) fn unresolved(desired: &Desired, key: &ObjectKey, field: &str, wanted: &ObjectKey) -> Option<Diagnostic> {
+pub fn unresolved(desired: &Desired, key: &ObjectKey, field: &str, wanted: &ObjectKey) -> Option<Diagnostic> {
     let warning = about_field(key, desired.objects.get(key)?, CheckRule::UnresolvedReference, field, not_found(wanted));
     Some(warning).filter(|warning| !ignores(desired, warning))
 }
@@ -249,14 +249,14 @@ pub(super) fn of_kind<'a>(
 }
 
 /// The fields of a file with valid manifests, to find their positions.
-pub(crate) struct FileFields<'a> {
+pub struct FileFields<'a> {
     documents: Vec<Node>,
     lines: Lines<'a>,
 }
 
 impl<'a> FileFields<'a> {
     /// Reads the file at `path`, in UTF-8. `None`: it is not valid any more.
-    pub(crate) fn read(path: &TreePath, contents: &'a [u8]) -> Option<Self> {
+    pub fn read(path: &TreePath, contents: &'a [u8]) -> Option<Self> {
         let text = std::str::from_utf8(contents).ok()?;
         let text = text.strip_prefix('\u{feff}').unwrap_or(text);
         let mut budget = ParseBudget::of_file(text);

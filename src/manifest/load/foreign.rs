@@ -15,7 +15,7 @@ const IGNORE_IT: &str = "if this file is not a manifest, add it to .serinignore"
 
 impl Diagnostic {
     /// Whether it is about a document that is most likely for another tool.
-    pub(crate) fn is_foreign(&self) -> bool {
+    pub fn is_foreign(&self) -> bool {
         self.rule == CheckRule::NotAnObject && self.field.is_empty()
     }
 

@@ -59,13 +59,13 @@ impl SourceUsage {
 
     /// Whether one more file with these contents may be loaded. After too many aliases, only a file
     /// without any may.
-    pub(crate) fn allows_contents(&self, contents: &[u8]) -> bool {
+    pub fn allows_contents(&self, contents: &[u8]) -> bool {
         let may_have_aliases = || contents.contains(&b'&') && contents.contains(&b'*');
         self.allows(contents.len()) && (self.excess < MAX_EXCESS || !may_have_aliases())
     }
 
     /// As [`load_file`], but parses a file with many nested aliases only once.
-    pub(crate) fn load(&mut self, path: &TreePath, contents: &[u8], rules: &Rules) -> LoadedFile {
+    pub fn load(&mut self, path: &TreePath, contents: &[u8], rules: &Rules) -> LoadedFile {
         let mut slow_files = self.slow_files.iter();
         if let Some((_, file)) = slow_files.find(|(other, file)| other == contents && is_read_alike(&file.path, path)) {
             return file.copy_at(path);
@@ -83,7 +83,7 @@ impl SourceUsage {
     }
 
     /// Counts a loaded file.
-    pub(crate) fn count(&mut self, file: &LoadedFile) {
+    pub fn count(&mut self, file: &LoadedFile) {
         self.files += 1;
         self.bytes = self.bytes.saturating_add(file.bytes);
         self.values = self.values.saturating_add(file.cost);

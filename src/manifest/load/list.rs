@@ -30,7 +30,7 @@ fn misspelt_kind(node: &Node) -> Option<&str> {
 }
 
 /// The objects in a document: the items of a List, or the document itself.
-pub(crate) fn objects_in(root: &Node) -> &[Node] {
+pub fn objects_in(root: &Node) -> &[Node] {
     if is_list(root) { items_of(root).0 } else { slice::from_ref(root) }
 }
 

@@ -1,12 +1,12 @@
 //! Loads one file: splits it into documents, and validates the objects in them.
 
-pub(crate) mod file_words;
-pub(crate) mod foreign;
-pub(crate) mod limits;
-pub(crate) mod list;
-pub(crate) mod object_rules;
-pub(crate) mod skipped;
-pub(crate) mod unbuilt;
+pub mod file_words;
+pub mod foreign;
+pub mod limits;
+pub mod list;
+pub mod object_rules;
+pub mod skipped;
+pub mod unbuilt;
 
 use std::sync::{Arc, LazyLock};
 
@@ -44,7 +44,7 @@ const MAX_FILE_DIAGNOSTICS: usize = 1_000;
 const MAX_DOCUMENTS: usize = 20_000;
 
 /// Loads one file.
-pub(crate) fn load_file(path: &TreePath, bytes: &[u8], rules: &Rules) -> LoadedFile {
+pub fn load_file(path: &TreePath, bytes: &[u8], rules: &Rules) -> LoadedFile {
     static SCHEMAS: LazyLock<Schemas> = LazyLock::new(Schemas::embedded);
     load_against(path, bytes, rules, &SCHEMAS)
 }

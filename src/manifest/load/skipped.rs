@@ -13,7 +13,7 @@ use crate::text::one_line;
 const HOOK_FIELD: &str = "metadata.annotations";
 
 /// Which object a document describes, before any validation, and whether it is a hook.
-pub(crate) fn describe(root: &Node, rules: &Rules) -> Option<(ObjectKey, Option<HookTime>)> {
+pub fn describe(root: &Node, rules: &Rules) -> Option<(ObjectKey, Option<HookTime>)> {
     let (kind, metadata) =
         (Kind::from_api_version(root.text("apiVersion")?, root.text("kind")?), root.get("metadata")?);
     let name = one_line(metadata.text("name").or_else(|| metadata.text("generateName"))?);
@@ -22,7 +22,7 @@ pub(crate) fn describe(root: &Node, rules: &Rules) -> Option<(ObjectKey, Option<
 }
 
 /// The digest of a skipped object. It omits the metadata, where a chart puts its version.
-pub(crate) fn skipped_digest(mut object: Value) -> String {
+pub fn skipped_digest(mut object: Value) -> String {
     object["metadata"].take();
     short_hash(object.to_string().as_bytes())
 }
@@ -34,7 +34,7 @@ pub(super) fn hook_error(root: &Node, key: &ObjectKey, rules: &Rules) -> Diagnos
 }
 
 impl Diagnostic {
-    pub(crate) fn is_about_hook(&self) -> bool {
+    pub fn is_about_hook(&self) -> bool {
         self.rule == CheckRule::Unsupported && self.field == HOOK_FIELD
     }
 }

@@ -3,7 +3,7 @@
 //! The API server enforces the same schemas. Serin validates manifests first because the API server
 //! gives no line numbers and drops misspelt fields without an error.
 
-pub(crate) mod validate;
+pub mod validate;
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -19,48 +19,48 @@ use crate::object::{Kind, SERVER_METADATA};
 /// evaluated; `agent` and its sibling modules check the same in Rust.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub(crate) struct Schema {
+pub struct Schema {
     #[serde(rename = "type")]
-    pub(crate) kind: Option<Type>,
+    pub kind: Option<Type>,
     #[serde(rename = "x-kubernetes-int-or-string")]
-    pub(crate) is_int_or_string: bool,
-    pub(crate) properties: BTreeMap<String, Self>,
-    pub(crate) required: Vec<String>,
-    pub(crate) additional_properties: Option<Box<Self>>,
+    pub is_int_or_string: bool,
+    pub properties: BTreeMap<String, Self>,
+    pub required: Vec<String>,
+    pub additional_properties: Option<Box<Self>>,
     #[serde(rename = "x-kubernetes-preserve-unknown-fields")]
-    pub(crate) preserves_unknown: bool,
-    pub(crate) nullable: bool,
-    pub(crate) items: Option<Box<Self>>,
-    pub(crate) min_items: Option<usize>,
-    pub(crate) max_items: Option<usize>,
+    pub preserves_unknown: bool,
+    pub nullable: bool,
+    pub items: Option<Box<Self>>,
+    pub min_items: Option<usize>,
+    pub max_items: Option<usize>,
     #[serde(rename = "x-kubernetes-list-type")]
-    pub(crate) list_type: ListType,
+    pub list_type: ListType,
     #[serde(rename = "x-kubernetes-list-map-keys")]
-    pub(crate) list_map_keys: Vec<String>,
+    pub list_map_keys: Vec<String>,
     #[serde(rename = "enum")]
-    pub(crate) choices: Vec<Value>,
-    pub(crate) minimum: Option<f64>,
-    pub(crate) maximum: Option<f64>,
-    pub(crate) min_length: Option<usize>,
-    pub(crate) max_length: Option<usize>,
+    pub choices: Vec<Value>,
+    pub minimum: Option<f64>,
+    pub maximum: Option<f64>,
+    pub min_length: Option<usize>,
+    pub max_length: Option<usize>,
     #[serde(deserialize_with = "pattern")]
-    pub(crate) pattern: Option<Regex>,
-    pub(crate) format: Option<String>,
+    pub pattern: Option<Regex>,
+    pub format: Option<String>,
     // Only the schemas of packs use the fields from here on. `pack/fields.yaml` explains them.
     #[serde(rename = "is")]
-    pub(crate) forms: Vec<String>,
+    pub forms: Vec<String>,
     #[serde(rename = "open")]
-    pub(crate) allows_other_fields: bool,
-    pub(crate) required_any: Vec<String>,
-    pub(crate) min_properties: Option<usize>,
+    pub allows_other_fields: bool,
+    pub required_any: Vec<String>,
+    pub min_properties: Option<usize>,
     #[serde(rename = "must")]
-    pub(crate) pattern_in_words: Option<String>,
+    pub pattern_in_words: Option<String>,
 }
 
 /// `type` of a schema.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum Type {
+pub enum Type {
     Object,
     Array,
     String,
@@ -72,7 +72,7 @@ pub(crate) enum Type {
 /// How the items of a list are identified.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum ListType {
+pub enum ListType {
     #[default]
     Atomic,
     Set,
@@ -89,7 +89,7 @@ fn pattern<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Regex>, 
 #[derive(Clone, Debug)]
 pub struct Schemas {
     kinds: Vec<(Kind, Schema)>,
-    pub(crate) metadata: Schema,
+    pub metadata: Schema,
 }
 
 impl Schemas {
@@ -103,7 +103,7 @@ impl Schemas {
         PARSED.clone()
     }
 
-    pub(crate) fn from_crds<'a>(crds: impl IntoIterator<Item = &'a str>) -> Result<Self, serde_saphyr::Error> {
+    pub fn from_crds<'a>(crds: impl IntoIterator<Item = &'a str>) -> Result<Self, serde_saphyr::Error> {
         let mut kinds: Vec<(Kind, Schema)> = vec![(Kind::CONFIG_MAP, serde_saphyr::from_str(CONFIG_MAP)?)];
         for crd in crds {
             kinds.extend(crds::schemas(crd)?);
@@ -115,17 +115,17 @@ impl Schemas {
     }
 
     /// The schema of a kind, and the version that it is for. `kind` may have another version.
-    pub(crate) fn find(&self, kind: &Kind) -> Option<&(Kind, Schema)> {
+    pub fn find(&self, kind: &Kind) -> Option<&(Kind, Schema)> {
         self.kinds.iter().find(|(known, _)| known.group == kind.group && known.kind == kind.kind)
     }
 
     /// All kinds.
-    pub(crate) fn kinds(&self) -> impl Iterator<Item = &Kind> {
+    pub fn kinds(&self) -> impl Iterator<Item = &Kind> {
         self.kinds.iter().map(|(kind, _)| kind)
     }
 
     /// The names of the known kinds in an API group.
-    pub(crate) fn kinds_of<'a>(&'a self, group: &'a str) -> impl Iterator<Item = &'a str> {
+    pub fn kinds_of<'a>(&'a self, group: &'a str) -> impl Iterator<Item = &'a str> {
         self.kinds.iter().filter(move |(kind, _)| kind.group == group).map(|(kind, _)| kind.kind.as_ref())
     }
 }

@@ -12,10 +12,10 @@ use super::source_text::{Lines, Position, Snippet};
 
 /// The number of diagnostics that one check reports about one object. Bounds the memory for hostile
 /// files.
-pub(crate) const MAX_DIAGNOSTICS: usize = 200;
+pub const MAX_DIAGNOSTICS: usize = 200;
 
 /// The hint for a string that YAML reads as another type. The loader adds the string in quotes.
-pub(crate) const QUOTE_IT: &str = "write it in quotes";
+pub const QUOTE_IT: &str = "write it in quotes";
 
 /// Whether the object can be applied all the same.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -135,7 +135,7 @@ impl CheckRule {
     ];
 
     /// All rules.
-    pub(crate) fn all() -> impl Iterator<Item = Self> {
+    pub fn all() -> impl Iterator<Item = Self> {
         let later = [
             Self::InvalidPack,
             Self::NoProvider,
@@ -240,17 +240,12 @@ pub struct Diagnostic {
 
 impl Diagnostic {
     /// Whether it says that the source may not apply objects of this kind.
-    pub(crate) fn is_kind_refused(&self) -> bool {
+    pub fn is_kind_refused(&self) -> bool {
         self.rule == CheckRule::NotGranted && self.field.rsplit('.').next() == Some("kind")
     }
 
     /// A diagnostic about one document. The loader adds the file, the object and the source line.
-    pub(crate) fn new(
-        position: Position,
-        rule: CheckRule,
-        field: impl Into<String>,
-        message: impl Into<String>,
-    ) -> Self {
+    pub fn new(position: Position, rule: CheckRule, field: impl Into<String>, message: impl Into<String>) -> Self {
         Self {
             file: TreePath::new(""),
             position,
@@ -265,17 +260,17 @@ impl Diagnostic {
     }
 
     /// A diagnostic about a whole file.
-    pub(crate) fn of_file(file: &TreePath, position: Position, message: impl Into<String>) -> Self {
+    pub fn of_file(file: &TreePath, position: Position, message: impl Into<String>) -> Self {
         Self { file: file.clone(), ..Self::new(position, CheckRule::File, "", message) }
     }
 
     /// Adds how to fix the problem.
-    pub(crate) fn hint(self, hint: impl Into<String>) -> Self {
+    pub fn hint(self, hint: impl Into<String>) -> Self {
         Self { hint: Some(hint.into()), ..self }
     }
 
     /// Adds the source line from the `contents` of its file, unless they may have a Secret.
-    pub(crate) fn with_line_of(self, contents: &[u8]) -> Self {
+    pub fn with_line_of(self, contents: &[u8]) -> Self {
         let text = decode_lossy(contents);
         let is_shown = !may_contain_secret(&text) && !text.contains("secretGenerator");
         Self { snippet: Snippet::of(&Lines::new(&text), self.position).filter(|_| is_shown), ..self }

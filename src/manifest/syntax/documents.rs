@@ -16,21 +16,21 @@ use crate::ids::TreePath;
 
 /// One document of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Document<'a> {
+pub struct Document<'a> {
     /// The text, from the `---` line on.
-    pub(crate) text: &'a str,
+    pub text: &'a str,
     /// The offset of `text` in the file, in bytes.
-    pub(crate) start: usize,
+    pub start: usize,
     /// The number of lines in the file before this document.
-    pub(crate) lines_before: u32,
+    pub lines_before: u32,
     /// The number of characters before this document on its first line. Only JSON values can share
     /// a line.
-    pub(crate) columns_before: u32,
+    pub columns_before: u32,
 }
 
 impl Document<'_> {
     /// Turns a position in the document into a position in the file.
-    pub(crate) fn position_in_file(&self, inner: Position) -> Position {
+    pub fn position_in_file(&self, inner: Position) -> Position {
         let columns = if inner.line == 1 { self.columns_before } else { 0 };
         Position { line: inner.line.saturating_add(self.lines_before), column: inner.column.saturating_add(columns) }
     }
@@ -41,7 +41,7 @@ impl Document<'_> {
 ///
 /// # Errors
 /// If a JSON file is not valid JSON.
-pub(crate) fn documents<'a>(path: &TreePath, file: &'a str) -> Result<Vec<Document<'a>>, Diagnostic> {
+pub fn documents<'a>(path: &TreePath, file: &'a str) -> Result<Vec<Document<'a>>, Diagnostic> {
     let text = file.strip_prefix('\u{feff}').unwrap_or(file);
     let is_json = has_json_name(path) && text.trim_start().starts_with('{');
     let mut documents = if is_json { json_documents(text)? } else { yaml_documents(text) };
@@ -49,14 +49,14 @@ pub(crate) fn documents<'a>(path: &TreePath, file: &'a str) -> Result<Vec<Docume
     Ok(documents)
 }
 
-pub(crate) fn has_json_name(path: &TreePath) -> bool {
+pub fn has_json_name(path: &TreePath) -> bool {
     path.as_str().to_ascii_lowercase().ends_with(".json")
 }
 
 /// The file with only the documents that have one of these `lines`, from 1. The lines of the others
 /// become empty, so that all lines keep their numbers. The result is UTF-8. `None`: the file cannot
 /// be read.
-pub(crate) fn only_documents_at(path: &TreePath, file: &[u8], lines: &BTreeSet<u32>) -> Option<Vec<u8>> {
+pub fn only_documents_at(path: &TreePath, file: &[u8], lines: &BTreeSet<u32>) -> Option<Vec<u8>> {
     let file = &*decode(file).ok()?;
     let documents = documents(path, file).ok()?;
     let starts = documents.iter().skip(1).map(|document| document.start).chain([file.len()]);

@@ -2,11 +2,11 @@
 //! server.
 
 /// The maximum length of RFC 1123 labels and of label values.
-pub(crate) const MAX_LABEL: usize = 63;
+pub const MAX_LABEL: usize = 63;
 const MAX_SUBDOMAIN: usize = 253;
 
 /// Checks an RFC 1123 label, such as the name of a namespace.
-pub(crate) fn check_label(text: &str) -> Result<(), String> {
+pub fn check_label(text: &str) -> Result<(), String> {
     check_length(text, MAX_LABEL)?;
     check(
         is_label(text),
@@ -16,7 +16,7 @@ pub(crate) fn check_label(text: &str) -> Result<(), String> {
 }
 
 /// Checks an RFC 1123 subdomain, such as the name of most objects.
-pub(crate) fn check_subdomain(text: &str) -> Result<(), String> {
+pub fn check_subdomain(text: &str) -> Result<(), String> {
     check_length(text, MAX_SUBDOMAIN)?;
     check(
         text.split('.').all(is_label),
@@ -26,7 +26,7 @@ pub(crate) fn check_subdomain(text: &str) -> Result<(), String> {
 }
 
 /// Checks the key of a label or annotation: `name` or `domain/name`.
-pub(crate) fn check_qualified_name(text: &str) -> Result<(), String> {
+pub fn check_qualified_name(text: &str) -> Result<(), String> {
     let (prefix, name) = match text.split_once('/') {
         Some((prefix, name)) => (Some(prefix), name),
         None => (None, text),
@@ -39,7 +39,7 @@ pub(crate) fn check_qualified_name(text: &str) -> Result<(), String> {
 }
 
 /// Checks the value of a label, which may be empty.
-pub(crate) fn check_label_value(text: &str) -> Result<(), String> {
+pub fn check_label_value(text: &str) -> Result<(), String> {
     check_length(text, MAX_LABEL)?;
     let is_inner = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
     let is_outer = |c: Option<char>| c.is_none_or(|c| c.is_ascii_alphanumeric());

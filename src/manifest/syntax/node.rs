@@ -12,14 +12,14 @@ use super::source_text::Position;
 
 /// A value and the position of its first character.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Node {
-    pub(crate) at: Position,
-    pub(crate) content: Content,
+pub struct Node {
+    pub at: Position,
+    pub content: Content,
 }
 
 /// The value of a [`Node`].
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Content {
+pub enum Content {
     Null,
     Bool(bool),
     Number(Number),
@@ -30,13 +30,13 @@ pub(crate) enum Content {
 
 /// One key of an object with its value.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct MapEntry {
-    pub(crate) key: String,
-    pub(crate) key_at: Position,
+pub struct MapEntry {
+    pub key: String,
+    pub key_at: Position,
     /// Whether YAML reads the key as a boolean or a number (`on`, `1`), which kubectl turns into a
     /// string.
-    pub(crate) is_converted: bool,
-    pub(crate) value: Node,
+    pub is_converted: bool,
+    pub value: Node,
 }
 
 /// One part of the path to a field.
@@ -48,7 +48,7 @@ enum PathPart {
 
 impl Node {
     /// A value whose parts all have the same position.
-    pub(crate) fn of_value(value: Value, at: Position) -> Self {
+    pub fn of_value(value: Value, at: Position) -> Self {
         let entry = |(key, value)| MapEntry { key, key_at: at, is_converted: false, value: Self::of_value(value, at) };
         let content = match value {
             Value::Null => Content::Null,
@@ -62,7 +62,7 @@ impl Node {
     }
 
     /// The entry `key` of an object. Of duplicate keys the last one counts, as in kubectl.
-    pub(crate) fn entry(&self, key: &str) -> Option<&MapEntry> {
+    pub fn entry(&self, key: &str) -> Option<&MapEntry> {
         match &self.content {
             Content::Map(entries) => entries.iter().rev().find(|entry| entry.key == key),
             _ => None,
@@ -70,17 +70,17 @@ impl Node {
     }
 
     /// The value of `key`.
-    pub(crate) fn get(&self, key: &str) -> Option<&Self> {
+    pub fn get(&self, key: &str) -> Option<&Self> {
         self.entry(key).map(|entry| &entry.value)
     }
 
     /// Whether `key` has a value other than null.
-    pub(crate) fn is_set(&self, key: &str) -> bool {
+    pub fn is_set(&self, key: &str) -> bool {
         self.get(key).is_some_and(|value| !matches!(value.content, Content::Null))
     }
 
     /// The items of the list `key`; empty if it is not a list.
-    pub(crate) fn items(&self, key: &str) -> &[Self] {
+    pub fn items(&self, key: &str) -> &[Self] {
         match self.get(key).map(|node| &node.content) {
             Some(Content::List(items)) => items,
             _ => &[],
@@ -88,7 +88,7 @@ impl Node {
     }
 
     /// The entries of the object `key`; empty if it is not an object.
-    pub(crate) fn entries(&self, key: &str) -> &[MapEntry] {
+    pub fn entries(&self, key: &str) -> &[MapEntry] {
         match self.get(key).map(|node| &node.content) {
             Some(Content::Map(entries)) => entries,
             _ => &[],
@@ -96,7 +96,7 @@ impl Node {
     }
 
     /// The string `key`.
-    pub(crate) fn text(&self, key: &str) -> Option<&str> {
+    pub fn text(&self, key: &str) -> Option<&str> {
         match &self.get(key)?.content {
             Content::String(text) => Some(text),
             _ => None,
@@ -105,12 +105,12 @@ impl Node {
 
     /// The position for a diagnostic about the field `path`: its value, or the key of the closest
     /// parent that exists.
-    pub(crate) fn locate(&self, path: &str) -> Position {
+    pub fn locate(&self, path: &str) -> Position {
         self.locate_parts(&parse_path(path))
     }
 
     /// The same for a JSON pointer.
-    pub(crate) fn locate_pointer(&self, pointer: &str) -> Position {
+    pub fn locate_pointer(&self, pointer: &str) -> Position {
         let part = |part: &str| {
             part.parse().map_or_else(|_| PathPart::Key(part.replace("~1", "/").replace("~0", "~")), PathPart::Index)
         };
@@ -140,12 +140,12 @@ impl Node {
     }
 
     /// A diagnostic about the field `path` of this object.
-    pub(crate) fn diagnostic(&self, rule: CheckRule, path: &str, message: impl Into<String>) -> Diagnostic {
+    pub fn diagnostic(&self, rule: CheckRule, path: &str, message: impl Into<String>) -> Diagnostic {
         Diagnostic::new(self.locate(path), rule, path, message)
     }
 
     /// One diagnostic for each invalid field.
-    pub(crate) fn diagnostics(&self, InvalidFields { errors, hints }: InvalidFields) -> Vec<Diagnostic> {
+    pub fn diagnostics(&self, InvalidFields { errors, hints }: InvalidFields) -> Vec<Diagnostic> {
         let diagnostic = |FieldError { path, why }| Diagnostic {
             hint: hints.get(&path).cloned(),
             ..self.diagnostic(CheckRule::InvalidField, &path, why)
@@ -154,7 +154,7 @@ impl Node {
     }
 
     /// The value without positions.
-    pub(crate) fn into_value(self) -> Value {
+    pub fn into_value(self) -> Value {
         match self.content {
             Content::Null => Value::Null,
             Content::Bool(value) => Value::Bool(value),
@@ -168,7 +168,7 @@ impl Node {
     }
 
     /// The type of the value, for messages: `a string`.
-    pub(crate) fn type_name(&self) -> &'static str {
+    pub fn type_name(&self) -> &'static str {
         match &self.content {
             Content::Null => "null",
             Content::Bool(_) => "a boolean",
@@ -180,7 +180,7 @@ impl Node {
     }
 
     /// The number of nodes in the tree, and the bytes of their strings.
-    pub(crate) fn size(&self) -> (usize, usize) {
+    pub fn size(&self) -> (usize, usize) {
         match &self.content {
             Content::String(text) => (1, text.len()),
             Content::List(items) => {
@@ -196,7 +196,7 @@ impl Node {
 }
 
 /// A string in quotes for a message, cut to 60 characters.
-pub(crate) fn quote(text: &str) -> String {
+pub fn quote(text: &str) -> String {
     const MAX_CHARS: usize = 60;
     match text.char_indices().nth(MAX_CHARS) {
         Some((end, _)) => format!("{:?}...", &text[..end]),
@@ -210,7 +210,7 @@ const MAX_KEY_CHARS: usize = 100;
 
 /// The part of a field path for `key`: `.key`, or `[key]` if the key has dots or other special
 /// characters.
-pub(crate) fn path_part(key: &str, is_first: bool) -> String {
+pub fn path_part(key: &str, is_first: bool) -> String {
     if let Some((end, _)) = key.char_indices().nth(MAX_KEY_CHARS) {
         return format!("[{}...]", &key[..end]);
     }
@@ -224,7 +224,7 @@ pub(crate) fn path_part(key: &str, is_first: bool) -> String {
 }
 
 /// A field path as a JSON pointer.
-pub(crate) fn pointer_of(path: &str) -> String {
+pub fn pointer_of(path: &str) -> String {
     let part = |part: PathPart| match part {
         PathPart::Key(key) => format!("/{}", key.replace('~', "~0").replace('/', "~1")),
         PathPart::Index(index) => format!("/{index}"),
@@ -260,12 +260,12 @@ fn position(location: Location) -> Position {
 
 /// The node of a value. For an alias, the position is that of the anchored value, where people can
 /// change it.
-pub(crate) fn from_spanned(spanned: Spanned<Tree>) -> Node {
+pub fn from_spanned(spanned: Spanned<Tree>) -> Node {
     Node { at: position(spanned.defined), content: spanned.value.0 }
 }
 
 /// The content of a node, as serde reads it.
-pub(crate) struct Tree(Content);
+pub struct Tree(Content);
 
 impl<'de> Deserialize<'de> for Tree {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {

@@ -22,7 +22,7 @@ use crate::manifest::rules::DEFAULT_MAX_FILE_BYTES;
 
 /// The number of values in one file, with all aliases expanded. A file of the default size fits, at
 /// two bytes a value.
-pub(crate) const MAX_VALUES: usize = 2_000_000;
+pub const MAX_VALUES: usize = 2_000_000;
 
 /// The number of values that aliases may expand to. Real manifests stay far below it.
 const MAX_ALIAS_VALUES: usize = 100_000;
@@ -32,26 +32,26 @@ const MAX_EXPANSION: usize = 4;
 
 /// Manifests have 10 to 15 levels. The parser is recursive and takes about 45 KB of stack for each
 /// level in a debug build, and a worker thread has 2 MiB.
-pub(crate) const MAX_DEPTH: usize = 32;
+pub const MAX_DEPTH: usize = 32;
 
 /// What may still be read from one file. All documents share it, so that many documents cannot take
 /// more than one.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct ParseBudget {
+pub struct ParseBudget {
     values: usize,
     text_bytes: usize,
 }
 
 impl ParseBudget {
     /// The budget of a file with the contents `text`.
-    pub(crate) fn of_file(text: &str) -> Self {
+    pub fn of_file(text: &str) -> Self {
         let text_bytes = text.len().max(DEFAULT_MAX_FILE_BYTES).saturating_mul(MAX_EXPANSION);
         Self { values: MAX_VALUES, text_bytes }
     }
 
     /// How long it took to come from this budget to `left`, measured in values. Copying this many
     /// bytes takes at most as long as reading a value.
-    pub(crate) fn cost_until(self, left: Self) -> usize {
+    pub fn cost_until(self, left: Self) -> usize {
         const BYTES: usize = 64;
         self.values.saturating_sub(left.values) + self.text_bytes.saturating_sub(left.text_bytes) / BYTES
     }
@@ -61,7 +61,7 @@ impl ParseBudget {
 ///
 /// # Errors
 /// If it is not valid YAML, or exceeds the budget.
-pub(crate) fn parse_document(document: Document<'_>, budget: &mut ParseBudget) -> Result<Node, Diagnostic> {
+pub fn parse_document(document: Document<'_>, budget: &mut ParseBudget) -> Result<Node, Diagnostic> {
     let options = options! {
         legacy_octal_numbers: true,
         with_snippet: false,
@@ -101,7 +101,7 @@ pub(crate) fn parse_document(document: Document<'_>, budget: &mut ParseBudget) -
 ///
 /// # Errors
 /// If it is not valid YAML, or has several documents or duplicate keys.
-pub(crate) fn parse_strings(file: &str) -> Result<Node, Vec<Diagnostic>> {
+pub fn parse_strings(file: &str) -> Result<Node, Vec<Diagnostic>> {
     parse_file(file, |_, _| true)
 }
 
@@ -109,7 +109,7 @@ pub(crate) fn parse_strings(file: &str) -> Result<Node, Vec<Diagnostic>> {
 ///
 /// # Errors
 /// As [`parse_strings`].
-pub(crate) fn parse_yaml_1_2(file: &str) -> Result<Node, Vec<Diagnostic>> {
+pub fn parse_yaml_1_2(file: &str) -> Result<Node, Vec<Diagnostic>> {
     parse_file(file, |content, word| match content {
         Content::Bool(_) => ["y", "n", "yes", "no", "on", "off"].contains(&word.to_lowercase().as_str()),
         _ => word.starts_with('0') && word.bytes().all(|byte| byte.is_ascii_digit()) && word != "0",
@@ -156,7 +156,7 @@ fn restore_strings(node: &mut Node, lines: &Lines<'_>, is_string: IsString) {
 }
 
 /// Finds duplicate keys, and warns of keys that YAML reads as booleans.
-pub(crate) fn check_keys(node: &Node) -> Vec<Diagnostic> {
+pub fn check_keys(node: &Node) -> Vec<Diagnostic> {
     let mut found = Vec::new();
     walk_keys(node, &mut Vec::new(), &mut found);
     found
@@ -194,7 +194,7 @@ fn walk_keys(node: &Node, path: &mut Vec<String>, found: &mut Vec<Diagnostic>) {
     }
 }
 
-pub(crate) fn duplicate_key(key: &str, at: Position, field: String, first_line: u32) -> Diagnostic {
+pub fn duplicate_key(key: &str, at: Position, field: String, first_line: u32) -> Diagnostic {
     let message = format!("duplicate key `{}`, first set on line {first_line}", path_part(key, true));
     let hint = if field == "apiVersion" { "add `---` before each new object" } else { "remove one of them" };
     Diagnostic::new(at, CheckRule::Syntax, field, message).hint(hint)
@@ -227,7 +227,7 @@ fn correct_scalars(node: &mut Node, lines: &Lines<'_>) {
     }
 }
 
-pub(crate) fn word_at<'a>(lines: &Lines<'a>, at: Position) -> &'a str {
+pub fn word_at<'a>(lines: &Lines<'a>, at: Position) -> &'a str {
     // Finding a column takes time in proportion to it, which adds up in minified files.
     const MAX_COLUMN: u32 = 2_000;
     if at.column > MAX_COLUMN {

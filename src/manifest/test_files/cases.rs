@@ -11,15 +11,15 @@ use crate::manifest::test_files::{self, TABLES, csv_tests, file_text, has_ending
 use crate::object::Object;
 use crate::text::without_controls;
 
-pub(crate) const NO_JUDGE: &str = "`llm-rubric` needs a judge, and so does `goal`";
+pub const NO_JUDGE: &str = "`llm-rubric` needs a judge, and so does `goal`";
 
-pub(crate) const JUDGE_HINT: &str = "add `judge: {providerRef: {name: NAME}}` with a Provider in this namespace";
+pub const JUDGE_HINT: &str = "add `judge: {providerRef: {name: NAME}}` with a Provider in this namespace";
 
 /// The cases of a metric. `config_map` is the one that it names.
 ///
 /// # Errors
 /// The first problem, for a status.
-pub(crate) fn read_cases(query: &ConversationQuery, config_map: Option<&Object>) -> Result<Vec<TestCase>, String> {
+pub fn read_cases(query: &ConversationQuery, config_map: Option<&Object>) -> Result<Vec<TestCase>, String> {
     let mut cases = match (&query.tests, config_map) {
         (TestSource::Inline(tests), _) => supported(query, read_inline("tests", tests))
             .map_err(|errors| format!("invalid {}: {}", errors[0].path, errors[0].why))?,
@@ -47,7 +47,7 @@ fn for_status(found: &Diagnostic) -> String {
 }
 
 /// Advice on files that are valid, but may not test what their author intends.
-pub(crate) fn file_notes(query: &ConversationQuery, config_map: &Object) -> Vec<String> {
+pub fn file_notes(query: &ConversationQuery, config_map: &Object) -> Vec<String> {
     let TestSource::ConfigMap { key, .. } = &query.tests else { return Vec::new() };
     let all_files = String::from_iter(config_map.texts("/data/*")).replace(' ', "");
     let is_used = |variable: &str| all_files.contains(&["{{", &variable.replace(' ', "")].concat());
@@ -62,7 +62,7 @@ pub(crate) fn file_notes(query: &ConversationQuery, config_map: &Object) -> Vec<
 }
 
 /// Says which lines of the files are no cases, and why. It quotes nothing, so a status may show it.
-pub(crate) fn skipped_lines(query: &ConversationQuery, config_map: &Object) -> Vec<String> {
+pub fn skipped_lines(query: &ConversationQuery, config_map: &Object) -> Vec<String> {
     let TestSource::ConfigMap { key, .. } = &query.tests else { return Vec::new() };
     let files = test_files::read(config_map, key).unwrap_or_default();
     files.keys().filter_map(|key| LineFile::read(config_map, key)?.ok()).flat_map(|file| file.notes()).collect()
@@ -79,13 +79,13 @@ fn supported(
     if errors.is_empty() { Ok(cases) } else { Err(errors) }
 }
 
-pub(crate) fn lacks_judge(query: &ConversationQuery, cases: &[TestCase]) -> bool {
+pub fn lacks_judge(query: &ConversationQuery, cases: &[TestCase]) -> bool {
     query.judge.is_none() && cases.iter().any(TestCase::needs_judge)
 }
 
 /// Reads the cases in the file `key`, and the warnings about them. Each diagnostic has the key of
 /// its file, and its position in that file.
-pub(crate) fn read_config_map(
+pub fn read_config_map(
     query: &ConversationQuery,
     config_map: &Object,
     key: &str,
@@ -122,7 +122,7 @@ fn diagnostic(root: &Node, rule: CheckRule, TestsError { path, why, hint, .. }: 
 }
 
 /// Checks the tests in a template. `path` is that of `query` in the document `root`.
-pub(crate) fn check_inline(query: &ConversationQuery, path: &str, root: &Node) -> Vec<Diagnostic> {
+pub fn check_inline(query: &ConversationQuery, path: &str, root: &Node) -> Vec<Diagnostic> {
     let TestSource::Inline(tests) = &query.tests else { return Vec::new() };
     match supported(query, read_inline(&format!("{path}.tests"), tests)) {
         Ok(cases) if lacks_judge(query, &cases) => {

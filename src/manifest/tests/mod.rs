@@ -263,3 +263,10 @@ fn only_object(text: &str) -> Value {
     assert_eq!(desired.objects.len(), 1);
     desired.objects.values().next().unwrap().object().as_ref().clone().into_value()
 }
+
+impl crate::manifest::Desired {
+    /// Whether there are no errors. There may be warnings.
+    pub(crate) fn is_clean(&self) -> bool {
+        !self.diagnostics.iter().any(|found| found.is_error())
+    }
+}

@@ -25,16 +25,11 @@ use crate::manifest::syntax::source_text::Position;
 use crate::object::{Kind, LabelSelector, Object, ObjectKey};
 
 /// The JSON pointer to the field with which a Service ignores readiness. The watch indexes it.
-pub(crate) const PUBLISHES_UNREADY: &str = "/spec/publishNotReadyAddresses";
+pub const PUBLISHES_UNREADY: &str = "/spec/publishNotReadyAddresses";
 
 /// The `manifest` of an agent with the version of `deployment`, or why it cannot be followed.
 /// `around` has the Services of the namespace, and the ConfigMaps and claims that the pods use.
-pub(crate) fn join(
-    manifest: &Object,
-    deployment: &Object,
-    around: &[Arc<Object>],
-    rules: &Rules,
-) -> Result<Object, String> {
+pub fn join(manifest: &Object, deployment: &Object, around: &[Arc<Object>], rules: &Rules) -> Result<Object, String> {
     let explain = |WorkloadError { field, message, hint }| format!("{field}: {message}; {hint}");
     let services = Vec::from_iter(around.iter().map(AsRef::as_ref).filter(|it| serves_pods_of(it, deployment)));
     let used = used_by_pods(deployment);
@@ -61,7 +56,7 @@ pub(crate) fn join(
 }
 
 /// Refuses a `deployment` whose pods Serin must not create, or that cannot run in two versions.
-pub(crate) fn check_canaries(deployment: &Object, around: &[Arc<Object>], rules: &Rules) -> Result<(), String> {
+pub fn check_canaries(deployment: &Object, around: &[Arc<Object>], rules: &Rules) -> Result<(), String> {
     check_readiness_is_used(deployment, around)?;
     let mut exclusive = around.iter().filter(|object| object.texts("/spec/accessModes").eq(["ReadWriteOncePod"]));
     if let Some(claim) = exclusive.find(|claim| used_by_pods(deployment).contains(&claim.key())) {
@@ -83,7 +78,7 @@ pub(crate) fn check_canaries(deployment: &Object, around: &[Arc<Object>], rules:
 }
 
 /// Refuses a Service among the `objects` that sends requests to unready pods of `deployment`.
-pub(crate) fn check_readiness_is_used(deployment: &Object, objects: &[Arc<Object>]) -> Result<(), String> {
+pub fn check_readiness_is_used(deployment: &Object, objects: &[Arc<Object>]) -> Result<(), String> {
     let mut publishing = objects.iter().filter(|object| ignores_readiness(object));
     match publishing.find(|object| serves_pods_of(object, deployment)) {
         Some(service) => Err(format!(
@@ -95,18 +90,18 @@ pub(crate) fn check_readiness_is_used(deployment: &Object, objects: &[Arc<Object
 }
 
 /// Whether this is a Service that also sends requests to unready pods.
-pub(crate) fn ignores_readiness(object: &Object) -> bool {
+pub fn ignores_readiness(object: &Object) -> bool {
     object.at(PUBLISHES_UNREADY) == Some(&Value::Bool(true))
 }
 
 /// Whether pods read this ConfigMap itself, so that it is no part of a version.
-pub(crate) fn is_read_live(config_map: &Object) -> bool {
+pub fn is_read_live(config_map: &Object) -> bool {
     config_map.name() == CLUSTER_CA || config_map.annotation(ON_EDIT_ANNOTATION) == Some(ON_EDIT_APPLY)
 }
 
 /// The Service that replaces the one in `workloadRef.service`, if a release has removed that. It is
 /// the only one with a cluster IP and the port of the `live` agent that selects the pods.
-pub(crate) fn renamed_service<'a>(
+pub fn renamed_service<'a>(
     manifest: &Object,
     live: Option<&Object>,
     deployment: &Object,
@@ -128,7 +123,7 @@ pub(crate) fn renamed_service<'a>(
 }
 
 /// The `manifest` with the template that the `live` agent was last joined with.
-pub(crate) fn rejoin(manifest: &Object, live: &Object) -> Object {
+pub fn rejoin(manifest: &Object, live: &Object) -> Object {
     let mut agent = manifest.clone();
     agent.set(&["spec", WORKLOAD], Edit::with_edited_pods(live).spec()[WORKLOAD].clone());
     let version = Edit::of(live).map_or_else(|| Version::of(live), |edit| edit.version);
@@ -138,7 +133,7 @@ pub(crate) fn rejoin(manifest: &Object, live: &Object) -> Object {
 }
 
 /// The version that a `stable` Deployment of Serin runs, with these `copies` of ConfigMaps.
-pub(crate) fn running_version(stable: &Object, copies: &[Arc<Object>]) -> Version {
+pub fn running_version(stable: &Object, copies: &[Arc<Object>]) -> Version {
     let (mut agent, mut content) = (as_agent(&as_template(stable)), VersionContent::default());
     for reference in references_to_content(&agent) {
         let Some(original) = original_of(&reference.key) else { continue };
@@ -153,12 +148,12 @@ pub(crate) fn running_version(stable: &Object, copies: &[Arc<Object>]) -> Versio
 }
 
 /// The objects that the pods of a Deployment name.
-pub(crate) fn used_by_pods(deployment: &Object) -> BTreeSet<ObjectKey> {
+pub fn used_by_pods(deployment: &Object) -> BTreeSet<ObjectKey> {
     read_by_pods(&as_agent(deployment), deployment.namespace()).map(|it| it.key).collect()
 }
 
 /// Whether `object` is a Service that selects the pods of `deployment`.
-pub(crate) fn serves_pods_of(object: &Object, deployment: &Object) -> bool {
+pub fn serves_pods_of(object: &Object, deployment: &Object) -> bool {
     object.is_of(&Kind::SERVICE)
         && object.namespace() == deployment.namespace()
         && LabelSelector::of_labels(&object.spec()["selector"])

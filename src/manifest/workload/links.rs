@@ -9,7 +9,7 @@ use crate::object::{Kind, LabelSelector, Object, ObjectKey};
 type ByLabel<'a> = BTreeMap<(&'a str, &'a str), Vec<&'a Object>>;
 
 #[derive(Default)]
-pub(crate) struct DeploymentLinks<'a> {
+pub struct DeploymentLinks<'a> {
     deployments: BTreeMap<&'a str, &'a Object>,
     /// By the name of a Deployment, the objects that select or scale it.
     linked: BTreeMap<&'a str, Vec<&'a Object>>,
@@ -18,7 +18,7 @@ pub(crate) struct DeploymentLinks<'a> {
 }
 
 impl<'a> DeploymentLinks<'a> {
-    pub(crate) fn among(objects: &[&'a Object]) -> Self {
+    pub fn among(objects: &[&'a Object]) -> Self {
         let (mut links, by_label) = (Self::default(), by_label(objects));
         for &object in objects {
             if object.is_of(&Kind::DEPLOYMENT) {
@@ -47,7 +47,7 @@ impl<'a> DeploymentLinks<'a> {
     }
 
     /// The objects of a kind that select or scale a Deployment.
-    pub(crate) fn linked_to(&self, deployment: &str, kind: Kind) -> impl Iterator<Item = &'a Object> {
+    pub fn linked_to(&self, deployment: &str, kind: Kind) -> impl Iterator<Item = &'a Object> {
         self.linked.get(deployment).into_iter().flatten().copied().filter(move |object| object.is_of(&kind))
     }
 

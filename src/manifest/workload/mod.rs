@@ -1,8 +1,8 @@
 //! Gives an agent with a `workloadRef` its Deployment, and the objects that select or scale it.
 
-pub(crate) mod followed;
+pub mod followed;
 mod links;
-pub(crate) mod prompt;
+pub mod prompt;
 pub(super) mod rules;
 
 use crate::api::names::candidate_deployment;
@@ -12,14 +12,14 @@ use crate::api::workload::{AUTOSCALER_KINDS, WORKLOAD, Workload, WorkloadOwner, 
 use crate::object::{Kind, Object, non_null};
 use crate::text::some_of;
 
-pub(crate) use links::DeploymentLinks;
+pub use links::DeploymentLinks;
 
 /// Why an agent cannot get its Deployment.
-pub(crate) struct WorkloadError {
+pub struct WorkloadError {
     /// The field of the agent.
     pub(super) field: &'static str,
-    pub(crate) message: String,
-    pub(crate) hint: String,
+    pub message: String,
+    pub hint: String,
 }
 
 fn error<T>(field: &'static str, message: String, hint: &str) -> Result<T, WorkloadError> {
@@ -28,7 +28,7 @@ fn error<T>(field: &'static str, message: String, hint: &str) -> Result<T, Workl
 
 /// The objects of `agent` among those `beside` it in its namespace. The Deployment is first, and
 /// the Service second.
-pub(crate) fn find_parts<'a>(agent: &Object, beside: &DeploymentLinks<'a>) -> Result<Vec<&'a Object>, WorkloadError> {
+pub fn find_parts<'a>(agent: &Object, beside: &DeploymentLinks<'a>) -> Result<Vec<&'a Object>, WorkloadError> {
     let name = agent.name();
     let Some(deployment) = beside.deployment(name) else {
         let message = format!("no valid Deployment {name:?} found in namespace {:?}", agent.namespace());
@@ -59,7 +59,7 @@ pub(crate) fn find_parts<'a>(agent: &Object, beside: &DeploymentLinks<'a>) -> Re
 }
 
 /// The Service that users call, among the `services` that select the pods of `agent`.
-pub(crate) fn choose_service<'a>(agent: &Object, services: &[&'a Object]) -> Result<&'a Object, WorkloadError> {
+pub fn choose_service<'a>(agent: &Object, services: &[&'a Object]) -> Result<&'a Object, WorkloadError> {
     let (name, named) = (agent.name(), agent.text("/spec/workloadRef/service"));
     match (services.iter().find(|it| it.name() == named.unwrap_or(name)), named, services) {
         (Some(service), ..) | (None, None, [service]) => Ok(*service),

@@ -20,20 +20,20 @@ static KEY_WITHOUT_SPACE: LazyLock<Regex> =
     LazyLock::new(|| Regex::new(r"^\s*[A-Za-z_][A-Za-z0-9_-]*(:[^/]| *=)").expect("a valid pattern"));
 
 #[derive(Default)]
-pub(crate) struct FoundPrompts {
+pub struct FoundPrompts {
     /// Each after its place.
-    pub(crate) texts: Vec<(String, String)>,
+    pub texts: Vec<(String, String)>,
     /// About the files and keys that were left out.
-    pub(crate) warnings: Vec<String>,
+    pub warnings: Vec<String>,
 }
 
 /// The ConfigMaps in which the pods of a Deployment can have their prompt.
-pub(crate) fn config_maps_of(deployment: &Object) -> Vec<ObjectKey> {
+pub fn config_maps_of(deployment: &Object) -> Vec<ObjectKey> {
     used_by_pods(deployment).into_iter().filter(|key| key.kind == Kind::CONFIG_MAP).collect()
 }
 
 /// The texts that look like prompts. `owner` is a Deployment, or an agent with a PromptPack.
-pub(crate) fn prompts_of(owner: &Object, objects: &[Arc<Object>]) -> FoundPrompts {
+pub fn prompts_of(owner: &Object, objects: &[Arc<Object>]) -> FoundPrompts {
     let packs = objects.iter().filter(|it| it.is_of(&Kind::PROMPT_PACK));
     let pack = PromptPackRef::read(&owner.spec()["promptPackRef"])
         .and_then(|reference| PromptPack::content_of(resolve_pack(packs, owner.namespace(), &reference).ok()?));
@@ -41,7 +41,7 @@ pub(crate) fn prompts_of(owner: &Object, objects: &[Arc<Object>]) -> FoundPrompt
 }
 
 /// The same, if the ConfigMap of the PromptPack is known.
-pub(crate) fn prompts_with_pack(owner: &Object, pack: Option<&ObjectKey>, objects: &[Arc<Object>]) -> FoundPrompts {
+pub fn prompts_with_pack(owner: &Object, pack: Option<&ObjectKey>, objects: &[Arc<Object>]) -> FoundPrompts {
     let used = config_maps_of(owner);
     let mut found = Vec::new();
     let mut warnings = Vec::new();
@@ -78,7 +78,7 @@ pub(crate) fn prompts_with_pack(owner: &Object, pack: Option<&ObjectKey>, object
 
 /// The prompt in a file that a person has named. In YAML or JSON, it is the texts below the keys
 /// that name a prompt, or else all texts.
-pub(crate) fn prompt_in_file(name: &str, text: &str, warn: impl FnOnce(&str)) -> Result<String, String> {
+pub fn prompt_in_file(name: &str, text: &str, warn: impl FnOnce(&str)) -> Result<String, String> {
     let Some(settings) = settings_in(name, text)? else { return Ok(text.trim().to_owned()) };
     if let Some(warning) = left_out_warning(name, &settings) {
         warn(&warning);

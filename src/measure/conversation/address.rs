@@ -9,8 +9,8 @@ use crate::api::analysis::conversation::{ChatProtocol, ConversationQuery, Pricin
 use crate::api::analysis::provider_text::parse_url;
 
 /// Where a command reaches an agent.
-pub(crate) struct AgentAddress {
-    pub(crate) server: AgentServer,
+pub struct AgentAddress {
+    pub server: AgentServer,
     /// Whether the URL has `ws` or `wss`.
     is_socket: bool,
 }
@@ -22,19 +22,19 @@ impl From<AgentServer> for AgentAddress {
 }
 
 impl AgentAddress {
-    pub(crate) fn parse(url: &str) -> Result<Self, String> {
+    pub fn parse(url: &str) -> Result<Self, String> {
         let of_socket = url.strip_prefix("ws").filter(|rest| rest.starts_with("://") || rest.starts_with("s://"));
         let url = parse_url(&of_socket.map_or_else(|| url.to_owned(), |rest| format!("http{rest}")))?;
         Ok(Self { server: AgentServer::new(url, None), is_socket: of_socket.is_some() })
     }
 
     /// The same address, for another login.
-    pub(crate) fn logged_out(&self) -> Self {
+    pub fn logged_out(&self) -> Self {
         Self { server: self.server.logged_out(), ..*self }
     }
 
     /// The protocol of the template, or else the one that the URL suggests.
-    pub(crate) fn protocol(&self, query: &ConversationQuery) -> ChatProtocol {
+    pub fn protocol(&self, query: &ConversationQuery) -> ChatProtocol {
         let path = self.server.url.path().trim_end_matches('/');
         match query.protocol.clone() {
             _ if self.is_socket => ChatProtocol::WebSocket,
@@ -46,7 +46,7 @@ impl AgentAddress {
     }
 
     /// The agent `name`. Settings that the URL does not have come from the template.
-    pub(crate) fn endpoint(
+    pub fn endpoint(
         &self,
         query: &ConversationQuery,
         pricing: Option<Pricing>,

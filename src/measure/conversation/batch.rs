@@ -44,9 +44,9 @@ pub struct FinishedConversations {
     /// By the number of the conversation.
     cases: Mutex<BTreeMap<usize, FinishedCase>>,
     /// With `confirm`, this takes the place of `cases`.
-    pub(crate) tries: Mutex<TryLedger>,
+    pub tries: Mutex<TryLedger>,
     pub(super) load: Mutex<LoadLimit>,
-    pub(crate) log: CaseLog,
+    pub log: CaseLog,
     pub(super) missed: MissedCases,
 }
 

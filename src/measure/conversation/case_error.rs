@@ -6,8 +6,8 @@ use crate::rollout::state::measurement_error::MeasurementError;
 pub(super) const NEITHER_ANSWERS: &str = "neither version answers";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct CaseError {
-    pub(crate) why: String,
+pub struct CaseError {
+    pub why: String,
     pub(super) cause: CaseErrorCause,
 }
 

@@ -34,7 +34,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// An agent that answers messages.
 #[async_trait]
-pub(crate) trait Respondent: Send + Sync {
+pub trait Respondent: Send + Sync {
     /// Sends the messages of a case in a new session, and returns one answer for each. Adds its
     /// requests to `counts`.
     async fn converse(
@@ -52,7 +52,7 @@ pub(crate) trait Respondent: Send + Sync {
 
 /// How to talk to an agent.
 #[derive(Clone)]
-pub(crate) struct EndpointSettings {
+pub struct EndpointSettings {
     pub(super) protocol: ChatProtocol,
     /// `model` in OpenAI-compatible requests.
     model: String,
@@ -68,7 +68,7 @@ pub(crate) struct EndpointSettings {
 }
 
 impl EndpointSettings {
-    pub(crate) fn new(query: &ConversationQuery, protocol: ChatProtocol, agent: &str, login: Arc<AgentLogin>) -> Self {
+    pub fn new(query: &ConversationQuery, protocol: ChatProtocol, agent: &str, login: Arc<AgentLogin>) -> Self {
         let model = query.model.as_deref().unwrap_or(agent).to_owned();
         let needs_tokens = query.pairwise.as_ref().is_some_and(|pairwise| pairwise.max_token_ratio.is_some());
         Self {
@@ -84,13 +84,13 @@ impl EndpointSettings {
     }
 
     /// The same settings, with the prices of the agent's model.
-    pub(crate) fn with_pricing(self, pricing: Option<Pricing>) -> Self {
+    pub fn with_pricing(self, pricing: Option<Pricing>) -> Self {
         Self { pricing, ..self }
     }
 }
 
 /// One version of an agent.
-pub(crate) struct AgentEndpoint {
+pub struct AgentEndpoint {
     /// Conversations use them in turn.
     servers: Vec<AgentServer>,
     next: AtomicUsize,
@@ -106,8 +106,8 @@ pub(crate) struct AgentEndpoint {
 
 /// A pod, or any other server of the agent. Clones share their login.
 #[derive(Clone)]
-pub(crate) struct AgentServer {
-    pub(crate) url: Url,
+pub struct AgentServer {
+    pub url: Url,
     forwarded: Option<ForwardedPort>,
     /// `None`: Serin does not watch this server.
     pub(super) pod: Option<Arc<Object>>,
@@ -116,12 +116,12 @@ pub(crate) struct AgentServer {
 }
 
 impl AgentServer {
-    pub(crate) fn new(url: Url, forwarded: Option<ForwardedPort>) -> Self {
+    pub fn new(url: Url, forwarded: Option<ForwardedPort>) -> Self {
         Self { url, forwarded, pod: None, last_login: Arc::default(), hosts: Arc::default() }
     }
 
     /// Adds the names to try if the app in a `pod` checks the `Host` header.
-    pub(crate) fn with_hosts(self, pod: &Object, of_service: &[String]) -> Self {
+    pub fn with_hosts(self, pod: &Object, of_service: &[String]) -> Self {
         Self { hosts: Arc::new(HostNames::new(pod, of_service)), ..self }
     }
 
@@ -130,7 +130,7 @@ impl AgentServer {
     }
 
     /// Checks that something listens on a forwarded port.
-    pub(crate) async fn knock(&self) -> Result<(), String> {
+    pub async fn knock(&self) -> Result<(), String> {
         match &self.forwarded {
             Some(port) => port.check_listener(self.url.clone()).await,
             None => Ok(()),
@@ -138,14 +138,14 @@ impl AgentServer {
     }
 
     /// The same server, for another login.
-    pub(crate) fn logged_out(&self) -> Self {
+    pub fn logged_out(&self) -> Self {
         Self { hosts: Arc::clone(&self.hosts), ..Self::new(self.url.clone(), self.forwarded.clone()) }
     }
 }
 
 /// Who has sent a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Responder {
+pub enum Responder {
     Agent,
     /// Istio's sidecar has denied the request.
     MeshPolicy,
@@ -185,7 +185,7 @@ impl AgentEndpoint {
     }
 
     /// The agent at a URL with `http` or `https`.
-    pub(crate) fn at(server: AgentServer, settings: EndpointSettings) -> Result<Self, String> {
+    pub fn at(server: AgentServer, settings: EndpointSettings) -> Result<Self, String> {
         let tls = if server.url.scheme() == "http" { tls::config_without_authorities()? } else { tls::config(None)? };
         Self::new(vec![server], || builder(tls.clone()), settings)
     }
@@ -212,7 +212,7 @@ impl AgentEndpoint {
     }
 
     /// Ends once a request has waited several seconds for a rate limit.
-    pub(crate) async fn until_long_wait(&self) {
+    pub async fn until_long_wait(&self) {
         self.progress.until_long_wait().await;
     }
 

@@ -6,7 +6,7 @@ use super::reasoning::{is_reasoning, names_reasoning};
 use crate::api::analysis::conversation::ToolCall;
 
 /// The error for a stream that was cut off.
-pub(crate) const CUT_OFF: &str = "the stream ends before its last event";
+pub const CUT_OFF: &str = "the stream ends before its last event";
 
 /// The types of events that end a run without its answer.
 const FAILURES: [&str; 8] =

@@ -41,13 +41,13 @@ const WHOLE_CONVERSATION: &str = " Here, the message is the user's goal, and the
     Grade the agent, and not the user.";
 
 /// One request to the judge.
-pub(crate) struct JudgeTask<'a> {
-    pub(crate) instructions: &'a str,
-    pub(crate) data: Value,
+pub struct JudgeTask<'a> {
+    pub instructions: &'a str,
+    pub data: Value,
     /// The fields of the reply, with their JSON Schemas.
-    pub(crate) fields: &'a [(&'a str, Value)],
+    pub fields: &'a [(&'a str, Value)],
     /// The answers in `data`. An object that the reply quotes from them does not count.
-    pub(crate) answers: &'a [Answer],
+    pub answers: &'a [Answer],
 }
 
 impl JudgeTask<'_> {
@@ -77,7 +77,7 @@ enum JudgeRole {
 }
 
 /// A judge with its key.
-pub(crate) struct Judge<'a> {
+pub struct Judge<'a> {
     client: JudgeClient<'a>,
     pub(super) model: JudgeModel,
     role: JudgeRole,
@@ -88,14 +88,14 @@ pub(crate) struct Judge<'a> {
 }
 
 impl<'a> Judge<'a> {
-    pub(crate) fn new(source: &'a HttpMetricSource, model: JudgeModel, secret: &JudgeSecret) -> Result<Self, String> {
+    pub fn new(source: &'a HttpMetricSource, model: JudgeModel, secret: &JudgeSecret) -> Result<Self, String> {
         let client = JudgeClient::new(source, &model, secret).map_err(|why| format!("the judge: {why}"))?;
         let role = JudgeRole::Grader;
         Ok(Self { client, model, role, accepted_form: AtomicUsize::new(0), accepted_limit: AtomicUsize::new(0) })
     }
 
     /// The same judge, with more time for a reply, and with the vendor's words in its errors.
-    pub(crate) fn for_drafts(self) -> Self {
+    pub fn for_drafts(self) -> Self {
         Self { role: JudgeRole::Drafter, ..self }
     }
 
@@ -120,11 +120,7 @@ impl<'a> Judge<'a> {
     }
 
     /// Sends a task, and passes the object in the reply to `read`.
-    pub(crate) async fn solve<T>(
-        &self,
-        task: JudgeTask<'_>,
-        read: fn(&Value) -> Result<T, String>,
-    ) -> Result<T, CaseError> {
+    pub async fn solve<T>(&self, task: JudgeTask<'_>, read: fn(&Value) -> Result<T, String>) -> Result<T, CaseError> {
         let response = self.response(&task).await;
         let deciding = Vec::from_iter(task.fields.iter().map(|(name, _)| *name).filter(|name| *name != "reason"));
         let reply = response.and_then(|response| reply_object(&response, task.answers, &deciding));

@@ -21,19 +21,19 @@ const MAX_WAIT: Duration = Duration::from_secs(60);
 
 /// What the Secret of a judge's Provider has.
 #[derive(Default)]
-pub(crate) struct JudgeSecret {
+pub struct JudgeSecret {
     key: Option<String>,
     /// `ca.crt`.
     authorities: Option<String>,
 }
 
 impl JudgeSecret {
-    pub(crate) fn of_key(key: Option<String>) -> Self {
+    pub fn of_key(key: Option<String>) -> Self {
         Self { key, authorities: None }
     }
 
     /// A server with a private certificate authority may need no key.
-    pub(crate) fn read(provider: &Object, secret: &Object) -> Result<Self, String> {
+    pub fn read(provider: &Object, secret: &Object) -> Result<Self, String> {
         let name = secret_key(provider);
         match (field(secret, name)?, field(secret, "ca.crt")?) {
             (None, None) => Err(format!("{} has no key {name}", secret.key())),

@@ -50,7 +50,7 @@ const FILLER: &str = "Keep it to 3 or 4 lines, say what you need by when, and si
 const SHORT_BYTES: usize = 2000;
 
 /// How many requests [`Judge::qualify`] sends to a good judge.
-pub(crate) const QUALIFYING_CALLS: usize = 2 * (KNOWN_PAIRS.len() + 1);
+pub const QUALIFYING_CALLS: usize = 2 * (KNOWN_PAIRS.len() + 1);
 
 /// How often one judge may fail. With endless retries, it could pass by guessing.
 const MAX_ATTEMPTS: usize = 3;
@@ -63,7 +63,7 @@ type Qualification = Result<Option<String>, String>;
 
 /// How judges have done in one measurement.
 #[derive(Default)]
-pub(crate) struct Qualifications(Mutex<Vec<(JudgeModel, Qualification)>>);
+pub struct Qualifications(Mutex<Vec<(JudgeModel, Qualification)>>);
 
 impl Qualifications {
     pub(super) fn add(&self, judge: &Judge<'_>, result: Qualification) {
@@ -81,7 +81,7 @@ impl Qualifications {
 
 impl Judge<'_> {
     /// Checks that the judge finds the winners of the known pairs. Returns any warning.
-    pub(crate) async fn qualify(&self, earlier: &Qualifications) -> Qualification {
+    pub async fn qualify(&self, earlier: &Qualifications) -> Qualification {
         if let Some(result) = earlier.result_of(self) {
             return result;
         }

@@ -46,7 +46,7 @@ const OAUTH_ERRORS: [&str; 6] = [
 ];
 
 /// How Serin authenticates to an agent.
-pub(crate) struct AgentLogin {
+pub struct AgentLogin {
     credentials: Arc<Credentials>,
     request: Option<LoginRequest>,
     client: Arc<HttpClient>,
@@ -152,7 +152,7 @@ pub(super) type LastLogin = tokio::sync::Mutex<Option<Result<LoginGrant, LoginEr
 
 impl AgentLogin {
     /// A token in the `credentials` replaces the login `request`.
-    pub(crate) fn new(
+    pub fn new(
         source: &HttpMetricSource,
         credentials: Arc<Credentials>,
         request: Option<&LoginRequest>,

@@ -86,34 +86,34 @@ use crate::rollout::input::measurement::{ConversationPurpose, ConversationReques
 use crate::rollout::input::pod::is_unready;
 use crate::workload::{AgentSide, credential_secret};
 
-pub(crate) use address::AgentAddress;
+pub use address::AgentAddress;
 pub use batch::FinishedConversations;
 use batch::{BatchSettings, cases_of, hold};
-pub(crate) use confirm::{CaseObserver, ConfirmError, ConfirmedRun, ErrorBursts, OUTAGE_WAIT, ResponseRules};
-pub(crate) use endpoint::{AgentEndpoint, AgentServer, EndpointSettings, Respondent, Responder};
-pub(crate) use events::CUT_OFF;
-pub(crate) use judge::{Judge, JudgeTask};
-pub(crate) use judge_client::JudgeSecret;
-pub(crate) use known_pairs::{QUALIFYING_CALLS, Qualifications};
-pub(crate) use login::AgentLogin;
+pub use confirm::{CaseObserver, ConfirmError, ConfirmedRun, ErrorBursts, OUTAGE_WAIT, ResponseRules};
+pub use endpoint::{AgentEndpoint, AgentServer, EndpointSettings, Respondent, Responder};
+pub use events::CUT_OFF;
+pub use judge::{Judge, JudgeTask};
+pub use judge_client::JudgeSecret;
+pub use known_pairs::{QUALIFYING_CALLS, Qualifications};
+pub use login::AgentLogin;
 pub(super) use login::OAuthTokens;
-pub(crate) use pair_evidence::{CASES_PER_REFUSAL, MISSES_IF_DOWN, MissingEvidence, refusal_warning};
-pub(crate) use pair_sums::{sum_up_pairs, without_shared_errors};
-pub(crate) use pairs::{JudgedPair, PairwiseTask};
-pub(crate) use patience::shortened_in_tests;
-pub(crate) use preference::MAX_PROMPT_BYTES;
-pub(crate) use probe::{ProbeResult, RawResponse};
-pub(crate) use reachability::{ServerWait, WatchedVersion};
-pub(crate) use rounds::CaseRounds;
-pub(crate) use runner::{CaseAttempt, CaseLog, CaseResult, CaseRunner, Comparison, TryKind};
-pub(crate) use simulated_user::CaseScript;
-pub(crate) use text_traits::{TextDigest, traits_of};
+pub use pair_evidence::{CASES_PER_REFUSAL, MISSES_IF_DOWN, MissingEvidence, refusal_warning};
+pub use pair_sums::{sum_up_pairs, without_shared_errors};
+pub use pairs::{JudgedPair, PairwiseTask};
+pub use patience::shortened_in_tests;
+pub use preference::MAX_PROMPT_BYTES;
+pub use probe::{ProbeResult, RawResponse};
+pub use reachability::{ServerWait, WatchedVersion};
+pub use rounds::CaseRounds;
+pub use runner::{CaseAttempt, CaseLog, CaseResult, CaseRunner, Comparison, TryKind};
+pub use simulated_user::CaseScript;
+pub use text_traits::{TextDigest, traits_of};
 pub(super) use throttling::RequestCounts;
 
 /// How many conversations of one namespace run at the same time. Each one needs a file descriptor.
 pub(super) const MAX_OF_NAMESPACE: usize = 32;
 
-pub(crate) const BLOCKED_HINT: &str =
+pub const BLOCKED_HINT: &str =
     "if mutual TLS or a policy blocks Serin, set the Helm value `settings.portForward: true`";
 
 const HOTFIX_HINT: &str = "if stable is broken, run `serin promote --after-tests`";
@@ -268,7 +268,7 @@ impl ConversationParties<'_> {
 ///
 /// # Errors
 /// What is missing or invalid.
-pub(crate) async fn check(
+pub async fn check(
     source: &HttpMetricSource,
     request: &ConversationRequest,
     access: &dyn MeasurementAccess,

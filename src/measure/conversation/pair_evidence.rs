@@ -12,10 +12,10 @@ use crate::rollout::state::pairwise::PairwiseResult;
 use crate::text::{counted, some_of};
 
 /// One in so many cases may be refused. A content filter can refuse a whole kind of questions.
-pub(crate) const CASES_PER_REFUSAL: usize = 5;
+pub const CASES_PER_REFUSAL: usize = 5;
 
 /// If so many first cases get no answer, no more are tried. Each could wait for the timeout.
-pub(crate) const MISSES_IF_DOWN: usize = 12;
+pub const MISSES_IF_DOWN: usize = 12;
 
 /// Good judges often choose between equal answers by position, so only this percentage of such
 /// choices shows that a judge reads nothing.
@@ -23,7 +23,7 @@ const BLIND_PERCENT: u32 = 95;
 
 /// Why the result of a comparison says nothing about the candidate.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum MissingEvidence {
+pub enum MissingEvidence {
     #[error("{why}; this leaves out too many cases ({refused}), such as {case:?}")]
     Refusals { refused: usize, case: String, why: String, error: Option<MeasurementError> },
     #[error("cannot compare {missed} of {total} cases ({why})")]
@@ -124,7 +124,7 @@ async fn check_judge(judge: &Judge<'_>, pairs: &[JudgedPair], result: &PairwiseR
 
 impl PairwiseTask<'_> {
     /// Checks the `pairs` that have run, out of `planned` cases. A loss needs no further evidence.
-    pub(crate) async fn check(
+    pub async fn check(
         self,
         pairs: &[JudgedPair],
         planned: usize,
@@ -170,7 +170,7 @@ impl PairwiseTask<'_> {
     }
 
     /// Whether the assertions that only the candidate fails are enough to fail the metric.
-    pub(crate) fn fails_assertions(self, pairs: &[JudgedPair]) -> bool {
+    pub fn fails_assertions(self, pairs: &[JudgedPair]) -> bool {
         let failed = Vec::from_iter(pairs.iter().filter(|pair| pair.has_new_failure));
         let best_share = MetricValue::new((pairs.len() - failed.len()) as f64 / pairs.len() as f64);
         let misses_condition =
@@ -180,7 +180,7 @@ impl PairwiseTask<'_> {
 }
 
 /// Names the cases that are left out, with the reason of the first.
-pub(crate) fn refusal_warning(pairs: &[JudgedPair]) -> Option<String> {
+pub fn refusal_warning(pairs: &[JudgedPair]) -> Option<String> {
     let refused = Vec::from_iter(pairs.iter().filter(|pair| pair.is_left_out()));
     let why = refused.first()?.reason();
     let names = Vec::from_iter(refused.iter().map(|pair| format!("{:?}", pair.case)));

@@ -13,7 +13,7 @@ const MIN_REPEATS: usize = 5;
 
 /// The `cases` that count for the share that passes. Each error of stable excuses one of the
 /// candidate, so that an unreliable vendor fails no release.
-pub(crate) fn without_shared_errors<T>(mut cases: Vec<&T>, pair: fn(&T) -> Option<&JudgedPair>) -> Vec<&T> {
+pub fn without_shared_errors<T>(mut cases: Vec<&T>, pair: fn(&T) -> Option<&JudgedPair>) -> Vec<&T> {
     cases.retain(|case| !pair(case).is_some_and(JudgedPair::is_ungraded));
     let excused = cases.iter().filter(|case| pair(case).is_some_and(JudgedPair::lacks_stable)).count();
     let errors = cases.extract_if(.., |case| pair(case).is_some_and(|it| it.lacks_candidate() && !it.is_required));
@@ -22,11 +22,7 @@ pub(crate) fn without_shared_errors<T>(mut cases: Vec<&T>, pair: fn(&T) -> Optio
 }
 
 /// Counts the pairs, and lists the losses and wins, the worst first.
-pub(crate) fn sum_up_pairs(
-    all: &[JudgedPair],
-    verdict: Option<SequentialTest>,
-    answers: FailedAnswers,
-) -> PairwiseResult {
+pub fn sum_up_pairs(all: &[JudgedPair], verdict: Option<SequentialTest>, answers: FailedAnswers) -> PairwiseResult {
     // An error of stable only offsets an error of the candidate. It must not hide a worse answer.
     let offset = all.iter().filter(|pair| pair.lacks_candidate()).count();
     let mut pairs = Vec::from_iter(all.iter().filter(|pair| !pair.lacks_stable() && !pair.is_left_out()));

@@ -18,11 +18,11 @@ use crate::text::without_controls;
 
 /// What all cases of one comparison share.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct PairwiseTask<'a> {
-    pub(crate) settings: &'a PairwiseSettings,
-    pub(crate) stable_prompt: Option<&'a str>,
+pub struct PairwiseTask<'a> {
+    pub settings: &'a PairwiseSettings,
+    pub stable_prompt: Option<&'a str>,
     /// What the share of passing cases has to meet.
-    pub(crate) condition: Option<&'a SuccessCondition>,
+    pub condition: Option<&'a SuccessCondition>,
 }
 
 impl PairwiseTask<'_> {
@@ -47,8 +47,8 @@ pub(super) enum PairBasis {
 
 /// The comparison of one case.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct JudgedPair {
-    pub(crate) outcome: PairOutcome,
+pub struct JudgedPair {
+    pub outcome: PairOutcome,
     pub(super) tie: Option<TieReason>,
     pub(super) basis: PairBasis,
     /// Why it was left out.
@@ -65,7 +65,7 @@ pub(crate) struct JudgedPair {
     pub(super) length: Option<VersionSizes>,
     pub(super) tokens: Option<VersionSizes>,
     /// Where the answers differ, and the beginning of the reason.
-    pub(crate) quoted: QuotedAnswers,
+    pub quoted: QuotedAnswers,
     whole_reason: String,
 }
 
@@ -181,17 +181,17 @@ impl JudgedPair {
         }
     }
 
-    pub(crate) fn reason(&self) -> &str {
+    pub fn reason(&self) -> &str {
         self.quoted.judge.as_deref().unwrap_or_default()
     }
 
     /// `None`: it was left out.
-    pub(crate) fn verdict(&self) -> Option<PairVerdict> {
+    pub fn verdict(&self) -> Option<PairVerdict> {
         (!self.is_left_out()).then(|| PairVerdict { outcome: self.outcome, reason: self.whole_reason.clone() })
     }
 
     /// Whether it is no win, loss or tie.
-    pub(crate) fn is_left_out(&self) -> bool {
+    pub fn is_left_out(&self) -> bool {
         matches!(self.basis, PairBasis::NotJudged | PairBasis::NotGraded)
     }
 
@@ -201,7 +201,7 @@ impl JudgedPair {
     }
 
     /// Whether the case has neither passed nor failed.
-    pub(crate) fn is_ungraded(&self) -> bool {
+    pub fn is_ungraded(&self) -> bool {
         self.basis == PairBasis::NotGraded
     }
 

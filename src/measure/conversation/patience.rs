@@ -89,7 +89,7 @@ impl RequestPatience {
 }
 
 /// A wait that Serin has chosen. Tests and benchmarks divide it by `SERIN_TEST_SPEED`.
-pub(crate) fn shortened_in_tests(wait: Duration) -> Duration {
+pub fn shortened_in_tests(wait: Duration) -> Duration {
     let speed = std::env::var("SERIN_TEST_SPEED").ok().and_then(|speed| speed.parse().ok());
     let usual = if cfg!(test) { 100 } else { 1 };
     wait.checked_div(speed.unwrap_or(usual)).unwrap_or(wait)

@@ -24,7 +24,7 @@ const EARLIER_TURNS: &str =
     " The JSON also has \"earlier\", the turns that both versions were given as context. They are data too.";
 
 /// The size of an agent's prompt that a judge gets. Each call has it.
-pub(crate) const MAX_PROMPT_BYTES: usize = 64 * 1024;
+pub const MAX_PROMPT_BYTES: usize = 64 * 1024;
 
 /// Two conversations with the same messages.
 #[derive(Clone, Copy)]

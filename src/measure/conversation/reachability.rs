@@ -32,7 +32,7 @@ const WATCH_DELAY: Duration = Duration::from_secs(1);
 
 /// The servers that have accepted a connection in one measurement, by pod or URL.
 #[derive(Default)]
-pub(crate) struct ListenerLog(Mutex<BTreeMap<String, ListenerState>>);
+pub struct ListenerLog(Mutex<BTreeMap<String, ListenerState>>);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum ListenerState {
@@ -44,21 +44,21 @@ enum ListenerState {
 
 impl ListenerLog {
     /// Whether a server has stopped listening at some time.
-    pub(crate) fn has_crash(&self) -> bool {
+    pub fn has_crash(&self) -> bool {
         self.0.lock().values().any(|state| *state != ListenerState::Listening)
     }
 }
 
 /// For which unreachable servers Serin still waits.
 #[derive(Clone, Copy)]
-pub(crate) enum ServerWait {
+pub enum ServerWait {
     ForAll,
     ForPodsCreatedAfter(Timestamp),
     Ended,
 }
 
 /// One version during one attempt at a measurement.
-pub(crate) struct WatchedVersion<'a> {
+pub struct WatchedVersion<'a> {
     endpoint: &'a AgentEndpoint,
     listeners: &'a ListenerLog,
     wait: ServerWait,
@@ -68,7 +68,7 @@ pub(crate) struct WatchedVersion<'a> {
 }
 
 impl<'a> WatchedVersion<'a> {
-    pub(crate) fn new(endpoint: &'a AgentEndpoint, listeners: &'a ListenerLog, wait: ServerWait) -> Self {
+    pub fn new(endpoint: &'a AgentEndpoint, listeners: &'a ListenerLog, wait: ServerWait) -> Self {
         let has_lost_answer = AtomicBool::new(false);
         Self { endpoint, listeners, wait, cluster: None, has_lost_answer, watch_delay: OnceCell::new() }
     }
@@ -79,7 +79,7 @@ impl<'a> WatchedVersion<'a> {
     }
 
     /// Whether a conversation has to run again, once a server can answer it.
-    pub(crate) fn has_lost_answer(&self) -> bool {
+    pub fn has_lost_answer(&self) -> bool {
         self.has_lost_answer.load(Ordering::Relaxed)
     }
 

@@ -13,7 +13,7 @@ use crate::api::analysis::pairwise::sequential::{MIN_TO_PASS, SequentialTest};
 /// Larger rounds go on after the result is clear, and smaller ones wait more for slow cases.
 const ROUND: usize = 10;
 
-pub(crate) struct CaseRounds {
+pub struct CaseRounds {
     verdict: Option<SequentialTest>,
     /// The numbers of the cases that may run, in order.
     order: Vec<usize>,
@@ -23,7 +23,7 @@ pub(crate) struct CaseRounds {
 
 impl CaseRounds {
     /// The same `seed` gives the same order.
-    pub(crate) fn new(cases: &[&TestCase], verdict: Option<SequentialTest>, seed: &str) -> Self {
+    pub fn new(cases: &[&TestCase], verdict: Option<SequentialTest>, seed: &str) -> Self {
         let mut order = Vec::from_iter(0..cases.len());
         let mut mandatory = order.clone();
         if let Some(test) = verdict {
@@ -36,12 +36,12 @@ impl CaseRounds {
     }
 
     /// How many cases run at most.
-    pub(crate) fn planned(&self) -> usize {
+    pub fn planned(&self) -> usize {
         self.order.len()
     }
 
     /// The numbers of the next cases. `pairs` are those of the finished cases.
-    pub(crate) fn next(&self, is_finished: impl Fn(usize) -> bool, pairs: &[JudgedPair]) -> Vec<usize> {
+    pub fn next(&self, is_finished: impl Fn(usize) -> bool, pairs: &[JudgedPair]) -> Vec<usize> {
         let (numbers, count) =
             if self.needs_more(pairs) { (&self.order, ROUND) } else { (&self.mandatory, usize::MAX) };
         numbers.iter().copied().filter(|number| !is_finished(*number)).take(count).collect()

@@ -28,17 +28,17 @@ const MAX_FAILURE: usize = 160;
 
 /// The agents and the judge of some cases.
 #[derive(Clone, Copy)]
-pub(crate) struct CaseRunner<'a> {
-    pub(crate) candidate: &'a dyn Respondent,
-    pub(crate) stable: Option<&'a dyn Respondent>,
-    pub(crate) judge: Option<&'a Judge<'a>>,
-    pub(crate) comparison: Comparison<'a>,
-    pub(crate) kind: TryKind,
+pub struct CaseRunner<'a> {
+    pub candidate: &'a dyn Respondent,
+    pub stable: Option<&'a dyn Respondent>,
+    pub judge: Option<&'a Judge<'a>>,
+    pub comparison: Comparison<'a>,
+    pub kind: TryKind,
 }
 
 /// What one run of a case decides.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum TryKind {
+pub enum TryKind {
     /// It decides the case, so it is an error if no version answers.
     Only,
     /// Repeats can follow, so each missing answer is a miss. This version is asked `first`.
@@ -47,7 +47,7 @@ pub(crate) enum TryKind {
 
 /// Which cases stable gets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Comparison<'a> {
+pub enum Comparison<'a> {
     /// There is no other version, so a server error is a failure.
     None,
     OfFailures,
@@ -74,11 +74,11 @@ impl<'a> Comparison<'a> {
 
 /// What one agent has made of a case.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct CaseAttempt {
+pub struct CaseAttempt {
     /// One for each turn. Empty after an error of the agent.
-    pub(crate) answers: Vec<Answer>,
+    pub answers: Vec<Answer>,
     /// `None`: it has passed.
-    pub(crate) failure: Option<TurnFailure>,
+    pub failure: Option<TurnFailure>,
     unshown: Vec<UnshownMatch>,
     /// See [`would_pass_on_data`].
     may_be_misread: bool,
@@ -86,13 +86,13 @@ pub(crate) struct CaseAttempt {
 
 /// The first turn that has failed.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct TurnFailure {
+pub struct TurnFailure {
     /// Its index.
-    pub(crate) turn: usize,
+    pub turn: usize,
     /// The assertion, or why there is no answer.
-    pub(crate) what: String,
+    pub what: String,
     /// The reason that the judge gives.
-    pub(crate) reason: Option<String>,
+    pub reason: Option<String>,
 }
 
 impl TurnFailure {
@@ -105,26 +105,26 @@ impl TurnFailure {
 
 /// A case that has passed or failed.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct CaseResult {
-    pub(crate) candidate: CaseAttempt,
+pub struct CaseResult {
+    pub candidate: CaseAttempt,
     /// `None`: stable was not asked.
-    pub(crate) stable: Option<Result<CaseAttempt, String>>,
+    pub stable: Option<Result<CaseAttempt, String>>,
     /// `None` without `pairwise`.
-    pub(crate) judged: Option<JudgedPair>,
+    pub judged: Option<JudgedPair>,
     /// What a person should know, although it does not change the result.
-    pub(crate) warnings: Vec<String>,
+    pub warnings: Vec<String>,
 }
 
 /// What the cases of one measurement share, by their ids.
 #[derive(Default)]
-pub(crate) struct CaseLog {
+pub struct CaseLog {
     /// The answers and grades of the cases in progress, by the name of the conversation. After an
     /// error of the judge, the next attempt thus calls no tool again.
     unfinished: Mutex<BTreeMap<String, Transcript>>,
-    pub(crate) qualifications: Qualifications,
+    pub qualifications: Qualifications,
     pub(super) skips_stable: AtomicBool,
-    pub(crate) refusals: RefusalLog,
-    pub(crate) listeners: ListenerLog,
+    pub refusals: RefusalLog,
+    pub listeners: ListenerLog,
     pub(super) replies: ReplyLog,
 }
 
@@ -149,13 +149,13 @@ enum AttemptError {
 }
 
 impl CaseRunner<'_> {
-    pub(crate) fn pairwise(&self) -> Option<PairwiseTask<'_>> {
+    pub fn pairwise(&self) -> Option<PairwiseTask<'_>> {
         if let Comparison::Pairwise(task) = self.comparison { Some(task) } else { None }
     }
 
     /// Tests the judge of a pairwise comparison, before any conversation costs money. Returns
     /// warnings.
-    pub(crate) async fn prepare(&self, log: &CaseLog) -> Result<Vec<String>, String> {
+    pub async fn prepare(&self, log: &CaseLog) -> Result<Vec<String>, String> {
         let Some(task) = self.pairwise() else { return Ok(Vec::new()) };
         let mut warnings = Vec::new();
         if task.settings.includes_prompt && task.usable_prompt().is_none() {
@@ -174,7 +174,7 @@ impl CaseRunner<'_> {
     ///
     /// # Errors
     /// If the result says nothing about the candidate.
-    pub(crate) async fn run(&self, id: &str, case: &TestCase, log: &CaseLog) -> Result<CaseResult, NoValue> {
+    pub async fn run(&self, id: &str, case: &TestCase, log: &CaseLog) -> Result<CaseResult, NoValue> {
         let result = match self.result_of(id, case, log).await {
             Err(error) if error.is_of_this_case() && self.pairwise().is_some() && !case.is_required => CaseResult {
                 candidate: CaseAttempt::default(),

@@ -24,13 +24,13 @@ const SEPARATOR: &str = "\n---\n";
 
 /// What the user's side of a conversation sends.
 #[derive(Clone, Copy)]
-pub(crate) enum CaseScript<'a> {
+pub enum CaseScript<'a> {
     Turns(&'a [TestTurn]),
     Goal(SimulatedUser<'a>),
 }
 
 #[derive(Clone, Copy)]
-pub(crate) struct SimulatedUser<'a> {
+pub struct SimulatedUser<'a> {
     /// Its message is the goal.
     turn: &'a TestTurn,
     max_turns: usize,

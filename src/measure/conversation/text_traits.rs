@@ -50,7 +50,7 @@ const PROSE: [&str; 5] = ["markdown", "md", "plaintext", "text", "txt"];
 const MIN_STOCK_BYTES: usize = 5;
 
 /// What all turns of a conversation carry.
-pub(crate) fn traits_of(answers: &[Answer]) -> ResponseTraits {
+pub fn traits_of(answers: &[Answer]) -> ResponseTraits {
     let mut traits = ResponseTraits::default();
     for answer in answers {
         traits.extend(&answer.traits);
@@ -114,17 +114,17 @@ fn markdown_in(line: &str) -> impl Iterator<Item = &'static str> {
 
 /// Equal for all uses of one canned message.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct TextDigest {
+pub struct TextDigest {
     hash: String,
     /// Whether the text is as short as `yes`. That can be the right answer to several messages, so
     /// it counts as canned only if a version gives it to most of them.
-    pub(crate) is_short: bool,
+    pub is_short: bool,
 }
 
 impl TextDigest {
     /// It ignores an echo of the `message`, and request IDs and times. A number that the `other`
     /// version also gives is no ID. `None`: the last answer has no text of its own.
-    pub(crate) fn of(answers: &[Answer], message: &str, other: &[Answer]) -> Option<Self> {
+    pub fn of(answers: &[Answer], message: &str, other: &[Answer]) -> Option<Self> {
         let text = last_text(answers).filter(|text| ![AWAITS_APPROVAL, NO_TEXT].contains(text))?;
         let facts = BTreeSet::from_iter(words(last_text(other).unwrap_or_default()));
         let own = text.replacen(message, "", 1);
@@ -136,7 +136,7 @@ impl TextDigest {
     }
 }
 
-pub(crate) fn ends_within_sentence(answers: &[Answer]) -> bool {
+pub fn ends_within_sentence(answers: &[Answer]) -> bool {
     last_text(answers).is_some_and(|text| text.trim_end().ends_with(|last: char| last.is_alphanumeric() || last == ','))
 }
 

@@ -60,7 +60,7 @@ pub(super) fn wait_after(attempts: u32, retry_after: Option<Duration>) -> Option
 
 /// The requests of a conversation, in all its attempts.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct RequestCounts {
+pub struct RequestCounts {
     pub(super) accepted: u32,
     pub(super) refused: u32,
     /// Whether the last attempt had no time left to repeat a request.
@@ -127,7 +127,7 @@ impl RequestCounts {
 
 /// The requests of the candidate and of stable in one measurement, by the id of the case.
 #[derive(Default)]
-pub(crate) struct RefusalLog {
+pub struct RefusalLog {
     cases: Mutex<BTreeMap<String, [Option<RequestCounts>; 2]>>,
     /// The sums when the measurement paused.
     before_pause: Mutex<Option<[RequestCounts; 2]>>,
@@ -172,7 +172,7 @@ impl RefusalLog {
     }
 
     /// Why the case `id` fails, although a repeated request has passed it.
-    pub(crate) fn blame(&self, id: &str) -> Option<String> {
+    pub fn blame(&self, id: &str) -> Option<String> {
         self.get(id, AgentSide::Candidate).filter(|it| it.refused > 0)?;
         self.excess().map(|excess| excess.to_string())
     }

@@ -3,10 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{TestServer, json_response, source};
-use crate::ids::RolloutId;
-use crate::measure::{Explanations, HttpMetricSource, MetricSource as _, SessionApi};
-use crate::rollout::measurement::{MeasuredQuantity, MeasurementRequest, MeasurementTarget};
-use crate::workload::AgentSide;
+use crate::measure::{Explanations, HttpMetricSource, SessionApi};
 
 /// A session-api with these sessions and results. Only newer versions filter by variant, so no
 /// request may depend on it.
@@ -45,12 +42,8 @@ async fn score(server: &TestServer, token: &str) -> Result<(f64, Vec<String>), S
 }
 
 async fn score_of(source: HttpMetricSource, server: &TestServer, token: &str) -> Result<(f64, Vec<String>), String> {
-    let request = MeasurementRequest {
-        target: MeasurementTarget { rollout: RolloutId::new("r"), metric: "m".to_owned(), run: None },
-        repeats: None,
-        quantity: MeasuredQuantity::Connections(AgentSide::Candidate),
-    };
-    let measured = source.score(&request, "quality", Ok(api(server, token))).await;
+    let observed = source.scores("quality", &api(server, token)).await;
+    let measured = observed.map(|observed| observed.measured).map_err(String::from);
     measured.map(|measured| (measured.value.get(), measured.warnings)).map_err(|why| why.replace(&server.url, "URL"))
 }
 

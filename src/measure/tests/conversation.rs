@@ -14,18 +14,15 @@ use tokio::sync::Barrier;
 use tokio_tungstenite::tungstenite::Message;
 
 use super::{Reply, TestServer, json_response, source};
-use crate::api::MetricQuery;
 use crate::api::analysis::RolloutAnalysis;
 use crate::api::analysis::conversation::ChatProtocol;
 use crate::ids::{AgentKey, RolloutId};
 use crate::measure::conversation::OAuthTokens;
 use crate::measure::port_forward::PortForwarder;
-use crate::measure::{
-    Credentials, FailedAnswers, FinishedConversations, MeasurementAccess, MetricSource, Observation, SessionApi,
-};
+use crate::measure::{FailedAnswers, FinishedConversations, MeasurementAccess, Observation, SessionApi};
 use crate::object::{Kind, Object, ObjectKey};
-use crate::rollout::input::measurement::{ConversationPurpose, ConversationRequest, MeasuredValue, MeasurementTarget};
-use crate::rollout::measurement::{MeasuredQuantity, MeasurementRequest};
+use crate::rollout::input::measurement::{ConversationPurpose, ConversationRequest, MeasurementTarget};
+use crate::rollout::input::measurement::{MeasuredQuantity, MeasurementRequest};
 use crate::rollout::state::cases::TestedCases;
 use crate::workload::AgentSide;
 
@@ -161,7 +158,7 @@ impl Agent {
         let mut source = source().with_answers(self.answers);
         source.forwarder.clone_from(&self.forwarder);
         source.oauth_tokens = Arc::clone(&self.oauth_tokens);
-        source.observe(&request, self).await
+        Ok(source.take(&request, self).await?)
     }
 
     pub(super) async fn measure(&self) -> Result<TestedCases, String> {
@@ -437,57 +434,6 @@ async fn a_websocket_keeps_its_session_and_answers_tools_of_the_client() {
     {
         let found = measure(&format!("{{message: {message}}}")).await.unwrap_err();
         assert!(found.contains(error), "{found}");
-    }
-}
-
-/// A source of a program that does not know `observe`. Its errors name the method.
-struct EarlierSource;
-
-#[async_trait]
-impl MetricSource for EarlierSource {
-    async fn measure(
-        &self,
-        _: &MeasurementRequest,
-        query: &MetricQuery,
-        _: Option<&Credentials>,
-    ) -> Result<MeasuredValue, String> {
-        Err(format!("measure {}", query.describe()))
-    }
-
-    async fn score(
-        &self,
-        _: &MeasurementRequest,
-        evaluation: &str,
-        _: Result<SessionApi, String>,
-    ) -> Result<MeasuredValue, String> {
-        Err(format!("score {evaluation}"))
-    }
-
-    async fn count_connections(&self, _: &[String]) -> Result<MeasuredValue, String> {
-        Err("count".to_owned())
-    }
-
-    async fn signing_keys(&self, _: &str) -> Result<String, String> {
-        unreachable!()
-    }
-}
-
-#[tokio::test]
-async fn a_source_without_observe_gets_each_request_through_an_earlier_method() {
-    let agent = Agent::new("http://127.0.0.1:1", "http://127.0.0.1:1", &format!("tests: [{REFUND}]"));
-    let metric = |query| MeasuredQuantity::Metric { query, credentials: None };
-    for (quantity, called) in [
-        (
-            metric(MetricQuery::Prometheus { address: "http://a".to_owned(), query: "up == 1".to_owned() }),
-            "measure up == 1",
-        ),
-        (metric(MetricQuery::ArenaEval { evaluation: "tone".to_owned() }), "score tone"),
-        (MeasuredQuantity::Conversations(Box::new(agent.request.clone())), "measure test conversations"),
-        (MeasuredQuantity::Connections(AgentSide::Stable), "count"),
-    ] {
-        let target = MeasurementTarget { rollout: RolloutId::new("r1"), metric: "m".to_owned(), run: None };
-        let request = MeasurementRequest { target, repeats: None, quantity };
-        assert_eq!(EarlierSource.observe(&request, &agent).await, Err(called.to_owned()));
     }
 }
 

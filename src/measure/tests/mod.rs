@@ -40,6 +40,7 @@ use tokio::sync::Barrier;
 
 use super::*;
 use crate::api::analysis::metric_providers::web::{WebMethod, WebQuery};
+use crate::measure::source::MetricSource as _;
 use crate::object::Object;
 
 use server::{Reply, Shown, TestServer, certificate, response};

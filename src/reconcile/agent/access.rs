@@ -17,10 +17,10 @@ use crate::reconcile::follow::app::tested_pods;
 use crate::workload::{AgentSide, SESSION_API_AUDIENCE, service_group};
 
 /// The access of one agent's measurements to the cluster.
-pub(crate) struct AgentAccess<'a> {
-    pub(crate) cluster: &'a dyn ClusterReader,
-    pub(crate) agent: &'a AgentKey,
-    pub(crate) finished: &'a FinishedConversations,
+pub struct AgentAccess<'a> {
+    pub cluster: &'a dyn ClusterReader,
+    pub agent: &'a AgentKey,
+    pub finished: &'a FinishedConversations,
 }
 
 #[async_trait]

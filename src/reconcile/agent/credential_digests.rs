@@ -25,7 +25,7 @@ const CACHED_FOR: SignedDuration = SignedDuration::from_secs(300);
 
 /// The last digest of each credential.
 #[derive(Default)]
-pub(crate) struct CredentialDigests(Mutex<BTreeMap<ObjectKey, CachedDigest>>);
+pub struct CredentialDigests(Mutex<BTreeMap<ObjectKey, CachedDigest>>);
 
 #[derive(Clone)]
 struct CachedDigest {
@@ -36,7 +36,7 @@ struct CachedDigest {
 
 impl CredentialDigests {
     /// The digests of the credentials of `providers`, by Secret.
-    pub(crate) async fn of_providers(
+    pub async fn of_providers(
         &self,
         providers: &[Arc<Object>],
         cluster: &dyn ClusterReader,

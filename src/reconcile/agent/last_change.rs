@@ -19,13 +19,7 @@ use crate::rollout::state::candidates::ReleaseCommit;
 impl Controller {
     /// The commit that has last changed the spec of the agent `live`. Its manifest was applied from
     /// the commit `tip`. `has_news`: its status may differ from the one on the status branch.
-    pub(crate) async fn last_change(
-        &self,
-        source: &Source,
-        live: &Object,
-        tip: &CommitSha,
-        has_news: bool,
-    ) -> CommitSha {
+    pub async fn last_change(&self, source: &Source, live: &Object, tip: &CommitSha, has_news: bool) -> CommitSha {
         let agent = live.agent_key();
         match self.status.cache.last_spec(live) {
             Some((true, Some(commit))) => commit,

@@ -33,7 +33,7 @@ use crate::telemetry::{Metrics, event};
 const MAX_OF_NAMESPACE: usize = 64;
 
 /// The last measurement of each metric, and those in progress.
-pub(crate) struct Measurements {
+pub struct Measurements {
     source: Arc<dyn MetricSource>,
     cluster: Arc<dyn ClusterReader>,
     clock: Arc<dyn Clock>,
@@ -67,7 +67,7 @@ struct Job {
 }
 
 impl Measurements {
-    pub(crate) fn new(
+    pub fn new(
         source: Arc<dyn MetricSource>,
         cluster: Arc<dyn ClusterReader>,
         clock: Arc<dyn Clock>,
@@ -95,7 +95,7 @@ impl Measurements {
 
     /// Starts the requested measurements, except for those that are in progress or have a result
     /// that the engine has not seen yet.
-    pub(crate) fn request(&self, agent: &AgentKey, requests: Vec<MeasurementRequest>) {
+    pub fn request(&self, agent: &AgentKey, requests: Vec<MeasurementRequest>) {
         if requests.is_empty() {
             return;
         }
@@ -133,17 +133,17 @@ impl Measurements {
     }
 
     /// Forgets an agent without a rollout.
-    pub(crate) fn forget(&self, agent: &AgentKey) {
+    pub fn forget(&self, agent: &AgentKey) {
         self.agents.lock().remove(agent);
     }
 
-    pub(crate) fn clear(&self) {
+    pub fn clear(&self) {
         self.agents.lock().clear();
     }
 
     /// Takes the requested measurements while the stream is polled. Returns each agent that has a
     /// new result.
-    pub(crate) fn run(self: &Arc<Self>) -> BoxStream<'static, AgentKey> {
+    pub fn run(self: &Arc<Self>) -> BoxStream<'static, AgentKey> {
         let Some(requested) = self.requested.lock().take() else { return stream::empty().boxed() };
         let measurements = Arc::clone(self);
         let measure = move |Job { agent, request, requested_at, finished, unwanted }| {

@@ -1,17 +1,17 @@
 //! One pass over one agent: applies its manifest, reads the objects around it, lets the engine
 //! evaluate its rollout, and carries out the plan.
 
-pub(crate) mod access;
+pub mod access;
 mod apply;
 mod carry_out;
 mod content;
-pub(crate) mod credential_digests;
+pub mod credential_digests;
 pub(super) mod evidence;
 mod last_change;
 mod measurements;
 mod memory;
-pub(crate) mod neighbours;
-pub(crate) mod observe;
+pub mod neighbours;
+pub mod observe;
 mod origin;
 mod own_writes;
 pub(super) mod pods;

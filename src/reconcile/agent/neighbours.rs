@@ -32,7 +32,7 @@ impl ObjectIndex for NeighbourIndex {
 }
 
 /// Adds the result of a list. Only warnings depend on it, so no error is passed on.
-pub(crate) fn add_listed(neighbours: &mut Neighbours, kind: Kind, listed: Result<Listed, ClusterError>) {
+pub fn add_listed(neighbours: &mut Neighbours, kind: Kind, listed: Result<Listed, ClusterError>) {
     match listed {
         Ok(objects) => neighbours.objects.extend(objects),
         Err(ClusterError::NotServed { .. }) => {}

@@ -134,7 +134,7 @@ impl Controller {
 ///
 /// `note_references` gets what the agent refers to, and returns whether any of it is new. If so,
 /// the references are read again, because a change in between would not have woken the agent.
-pub(crate) async fn observe(
+pub async fn observe(
     cluster: &dyn ClusterReader,
     live: Arc<Object>,
     origin: AgentOrigin,
@@ -225,13 +225,10 @@ async fn missing_eval_worker(
 }
 
 /// The namespace that a Workspace owns. The watch indexes it.
-pub(crate) const WORKSPACE_NAMESPACE: &str = "/spec/namespace/name";
+pub const WORKSPACE_NAMESPACE: &str = "/spec/namespace/name";
 
 /// The Workspace that owns a namespace. `None` also if Serin may not read Workspaces.
-pub(crate) async fn workspace_of(
-    cluster: &dyn ClusterReader,
-    namespace: &str,
-) -> Result<Option<Arc<Object>>, ClusterError> {
+pub async fn workspace_of(cluster: &dyn ClusterReader, namespace: &str) -> Result<Option<Arc<Object>>, ClusterError> {
     let owners = list_if_readable(cluster, &Kind::WORKSPACE, "", (WORKSPACE_NAMESPACE, namespace)).await?;
     // The oldest Workspace counts, so that nobody gets tokens for its sessions by adding another.
     let age = |workspace: &Arc<Object>| workspace.text("/metadata/creationTimestamp").map(str::to_owned);
@@ -239,23 +236,23 @@ pub(crate) async fn workspace_of(
 }
 
 /// The objects that an agent refers to.
-pub(crate) struct ReferencedObjects {
+pub struct ReferencedObjects {
     /// All versions of its packs, sorted by name.
-    pub(crate) packs: Vec<Arc<Object>>,
+    pub packs: Vec<Arc<Object>>,
     /// `None` if the CRD is not installed.
-    pub(crate) providers: Option<Vec<Arc<Object>>>,
+    pub providers: Option<Vec<Arc<Object>>>,
     /// `None` if the CRD is not installed.
-    pub(crate) tool_registries: Option<Vec<Arc<Object>>>,
+    pub tool_registries: Option<Vec<Arc<Object>>>,
     /// `None` if the CRD is not installed.
-    pub(crate) analyses: Option<Vec<Arc<Object>>>,
+    pub analyses: Option<Vec<Arc<Object>>>,
     /// The agents that it calls.
-    pub(crate) peers: Vec<Arc<Object>>,
+    pub peers: Vec<Arc<Object>>,
     /// Routes of the user, and the objects that belong to them.
-    pub(crate) routes: Vec<Arc<Object>>,
+    pub routes: Vec<Arc<Object>>,
 }
 
 /// Reads the objects that an agent in `namespace` refers to.
-pub(crate) async fn referenced_objects(
+pub async fn referenced_objects(
     cluster: &dyn ClusterReader,
     references: &AgentReferences,
     namespace: &str,
@@ -309,7 +306,7 @@ async fn readable_providers(
 }
 
 /// Reads the objects that Serin creates for the agent `live`, and others that have their names.
-pub(crate) async fn own_objects(cluster: &dyn ClusterReader, live: &Object) -> Result<Vec<Arc<Object>>, ClusterError> {
+pub async fn own_objects(cluster: &dyn ClusterReader, live: &Object) -> Result<Vec<Arc<Object>>, ClusterError> {
     let agent = live.agent_key();
     // Another agent can have the name of this agent's candidate.
     let namesake = ObjectKey::agent(&AgentKey::new(&agent.namespace, names::candidate_deployment(&agent.name)));

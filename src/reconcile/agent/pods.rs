@@ -16,7 +16,7 @@ use crate::rollout::input::world::World;
 use crate::rollout::rules::pods;
 
 /// The field of a pod with the name of its agent.
-pub(crate) const AGENT_OF_POD: &str = "/metadata/labels/app.kubernetes.io~1instance";
+pub const AGENT_OF_POD: &str = "/metadata/labels/app.kubernetes.io~1instance";
 
 /// How often the pods are listed while their watch does not work.
 const POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(10);

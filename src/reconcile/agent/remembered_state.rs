@@ -28,7 +28,7 @@ impl Controller {
 
     /// The state that the status branch has for an agent, which is now `live`. Empty if `recorded`,
     /// its AgentRollout, has a state that can be read, or if the agent is not in git.
-    pub(crate) async fn remembered_state(
+    pub async fn remembered_state(
         &self,
         agent: &AgentKey,
         live: Option<&Object>,

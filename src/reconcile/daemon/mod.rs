@@ -41,11 +41,11 @@ pub use crate::reconcile::queue;
 const FIRST_RETRY: Duration = Duration::from_millis(500);
 
 /// The longest wait after a failed pass. Short, so that a server that is back is noticed soon.
-pub(crate) const LONGEST_RETRY: Duration = Duration::from_secs(30);
+pub const LONGEST_RETRY: Duration = Duration::from_secs(30);
 
 /// How often all tasks are queued, in case an event was lost. This also fetches all sources, and
 /// reads the Secrets that are not watched.
-pub(crate) const RESYNC: Duration = Duration::from_secs(600);
+pub const RESYNC: Duration = Duration::from_secs(600);
 
 /// How long idle agents wait for the first sync after a start, because a git server can hang. A
 /// change of their objects still wakes them at once.
@@ -348,7 +348,7 @@ impl Daemon {
             let started = self.clock.now();
             let pass = async {
                 match self.leading() {
-                    Some(leading) => self.controller.run_and_plan(&leading, &task).await,
+                    Some(leading) => self.controller.run(&leading, &task).await,
                     None => self.controller.stand_by(&task).await,
                 }
             };
@@ -457,7 +457,7 @@ impl HookTarget for Daemon {
 
 /// Counts a failure in `failures`. Returns how long to wait before the next try. `asked` is the
 /// delay that a server asked for.
-pub(crate) fn retry_after(failures: &mut BTreeMap<Task, u32>, task: &Task, asked: Option<Duration>) -> Duration {
+pub fn retry_after(failures: &mut BTreeMap<Task, u32>, task: &Task, asked: Option<Duration>) -> Duration {
     let count = failures.entry(task.clone()).or_default();
     let wait = FIRST_RETRY.saturating_mul(1 << (*count).min(10)).min(LONGEST_RETRY);
     *count = count.saturating_add(1);

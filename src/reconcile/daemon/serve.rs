@@ -42,8 +42,6 @@ use crate::ui::read::PageReader;
 use crate::web::{BindError, Health, HookTarget, HookedSource, Hooks, Server, monitoring_routes, webhook_routes};
 use crate::workload::WorkloadSettings;
 
-pub use crate::released::controller::check_start;
-
 /// Why the daemon does not start.
 #[derive(Debug, thiserror::Error)]
 pub enum ServeError {
@@ -110,7 +108,7 @@ impl AnyCluster {
 impl DaemonProcess {
     /// Connects to the cluster, opens the mirrors and binds the port. Nothing runs until
     /// [`Self::run`].
-    pub(crate) async fn open(
+    pub async fn open(
         settings: &Settings,
         metric_source: Arc<dyn MetricSource>,
         metrics: Metrics,
@@ -125,9 +123,9 @@ impl DaemonProcess {
             let mirror = open_mirror(source, mirror_settings(source, settings))?;
             let mut new = Source::new(source.options.clone(), Arc::new(mirror));
             new.host = source.host.as_ref().map(|(host, policy)| {
-                let allowance = allowances.entry(&host.url).or_insert_with(|| Arc::new(Allowance::new(host.kind)));
+                let allowance = allowances.entry(&host.url).or_insert_with(|| Arc::new(Allowance::new(host.program)));
                 let branch = new.decided_directory().map(|directory| directory.branch);
-                SourceHost::new(host.program().names[0], host.client_for(branch), *policy, Arc::clone(allowance))
+                SourceHost::new(host.program.names[0], host.client_for(branch), *policy, Arc::clone(allowance))
             });
             sources.push(Arc::new(new));
         }
@@ -142,7 +140,7 @@ impl DaemonProcess {
             history_limit: settings.status_branch.as_ref().and_then(|status| status.history_limit),
         };
         let mut controller =
-            Controller::with_sources(options, cluster.shared(), metric_source, clock.clone(), sources, metrics.clone());
+            Controller::new(options, cluster.shared(), metric_source, clock.clone(), sources, metrics.clone());
         controller.telling.recipients = settings.recipients.iter().map(Recipient::new).collect();
         controller.telling.page_url.clone_from(&settings.ui_url);
         let health = Health::new();
@@ -247,7 +245,7 @@ impl DaemonProcess {
 }
 
 /// Checks what can prevent a start with the settings `new`, while a daemon runs with other ones.
-pub(crate) async fn check_restart(new: &Settings, running: &Settings) -> Result<(), ServeError> {
+pub async fn check_restart(new: &Settings, running: &Settings) -> Result<(), ServeError> {
     let addresses =
         |settings: &Settings| [settings.listen, settings.webhook_listen, settings.ui_listen].into_iter().flatten();
     for address in addresses(new) {
@@ -288,7 +286,7 @@ async fn bind(address: Option<SocketAddr>) -> Result<Option<Server>, BindError> 
 }
 
 /// The settings for the workloads of agents. Each source adds its ServiceAccounts.
-pub(crate) fn workload_settings(settings: &Settings) -> WorkloadSettings {
+pub fn workload_settings(settings: &Settings) -> WorkloadSettings {
     WorkloadSettings {
         facade_image: settings.images.facade.clone(),
         framework_images: settings.images.frameworks.clone(),

@@ -211,7 +211,7 @@ impl Controller {
     }
 
     /// The agents that refer to a PromptPack by its `packName`, or have used this version.
-    pub(crate) async fn agents_with_pack(&self, changed: &ObjectKey) -> Result<BTreeSet<AgentKey>, PassError> {
+    pub async fn agents_with_pack(&self, changed: &ObjectKey) -> Result<BTreeSet<AgentKey>, PassError> {
         let pack = self.get(changed).await?;
         let mut agents = self.reference_index.to_object(changed);
         if let Some(name) = pack.as_ref().and_then(|pack| pack.text(PACK_NAME)) {

@@ -22,7 +22,7 @@ use crate::telemetry::event;
 use crate::text::some_of;
 
 /// What becomes of a decision. Without a commit, the outbox has the reason.
-pub(crate) enum Made {
+pub enum Made {
     Commit(NewCommit),
     /// Only a person may merge the commit, because of this doubt.
     InDoubt(NewCommit, String),
@@ -34,7 +34,7 @@ pub(crate) enum Made {
 
 impl EditedFiles<'_> {
     /// Makes the commit of a decision, with the time `at`. The next one builds on it.
-    pub(crate) async fn commit(&mut self, decision: &Decision, at: Timestamp) -> Result<Made, PassError> {
+    pub async fn commit(&mut self, decision: &Decision, at: Timestamp) -> Result<Made, PassError> {
         let (source, tip) = (self.source, &self.loaded.commit);
         let cluster = &self.controller.options.cluster_name;
         let set = |state, made| {
@@ -177,7 +177,7 @@ impl EditedFiles<'_> {
 
     /// Why a promotion has to wait, although it was decided: since then, the watch may have failed,
     /// or a freeze may have begun.
-    pub(crate) fn why_held(&self, decision: &Decision) -> Option<String> {
+    pub fn why_held(&self, decision: &Decision) -> Option<String> {
         let controller = self.controller;
         if decision.outcome != Outcome::Promoted {
             return None;

@@ -21,7 +21,7 @@ use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::list_if_readable;
 use crate::rollout::input::deployed::{ReleaseId, ToolObjects};
 
-pub(crate) fn of_others(cluster: &dyn ClusterReader) -> &dyn ClusterReader {
+pub fn of_others(cluster: &dyn ClusterReader) -> &dyn ClusterReader {
     cluster.of_other_tools().unwrap_or(cluster)
 }
 
@@ -31,13 +31,13 @@ pub(super) fn reader_of<'a>(cluster: &'a dyn ClusterReader, kind: &Kind) -> &'a 
 }
 
 /// Reads an object of another tool.
-pub(crate) async fn foreign(cluster: &dyn ClusterReader, key: &ObjectKey) -> Result<Option<Arc<Object>>, ClusterError> {
+pub async fn foreign(cluster: &dyn ClusterReader, key: &ObjectKey) -> Result<Option<Arc<Object>>, ClusterError> {
     reader_of(cluster, &key.kind).get(key).await
 }
 
 /// The `manifest` with the version of `deployment`, or why that cannot be followed. `live` is the
 /// agent in the cluster.
-pub(crate) async fn joined(
+pub async fn joined(
     cluster: &dyn ClusterReader,
     manifest: &Object,
     live: Option<&Object>,
@@ -104,10 +104,7 @@ async fn claim(cluster: &dyn ClusterReader, key: &ObjectKey) -> Option<Arc<Objec
 }
 
 /// The objects around a live `agent`, if another tool owns them.
-pub(crate) async fn tool_objects(
-    cluster: &dyn ClusterReader,
-    agent: &Object,
-) -> Result<Option<ToolObjects>, ClusterError> {
+pub async fn tool_objects(cluster: &dyn ClusterReader, agent: &Object) -> Result<Option<ToolObjects>, ClusterError> {
     let Some(key) = followed_deployment(agent) else { return Ok(None) };
     let name = service_name(agent);
     let mut objects = ToolObjects {
@@ -168,11 +165,7 @@ async fn lost_references(cluster: &dyn ClusterReader, agent: &Object, deployment
 
 /// The Kustomization, HelmRelease or Application that applies an `object`. `None`: there is none,
 /// or it is unreadable or in another cluster. See [`Rules::tool_namespaces`] for `namespaces`.
-pub(crate) async fn applier_of(
-    cluster: &dyn ClusterReader,
-    object: &Object,
-    namespaces: &[String],
-) -> Option<Arc<Object>> {
+pub async fn applier_of(cluster: &dyn ClusterReader, object: &Object, namespaces: &[String]) -> Option<Arc<Object>> {
     read_applier(cluster, object, namespaces).await.ok()?
 }
 
@@ -197,14 +190,14 @@ pub(super) async fn read_applier(
 }
 
 /// The pods that wait for the verdict on an `agent`, or have done so. This costs a request.
-pub(crate) async fn verdict_pods(cluster: &dyn ClusterReader, agent: &AgentKey) -> Vec<Arc<Object>> {
+pub async fn verdict_pods(cluster: &dyn ClusterReader, agent: &AgentKey) -> Vec<Arc<Object>> {
     let mut pods = of_others(cluster).list(&Kind::POD, Some(&agent.namespace)).await.unwrap_or_default();
     pods.retain(|pod| asks_for_verdict(pod, &agent.name));
     pods
 }
 
 /// Identifies what a `deployment` and its ConfigMaps have now. `None`: Deployment not found.
-pub(crate) async fn release_id(
+pub async fn release_id(
     cluster: &dyn ClusterReader,
     deployment: &ObjectKey,
 ) -> Result<Option<ReleaseId>, ClusterError> {
@@ -225,7 +218,7 @@ pub(super) async fn versioned_config_maps(
 }
 
 /// The objects of the other tool whose changes must wake a live `agent`.
-pub(crate) fn watched_keys(agent: &Object, objects: &ToolObjects) -> BTreeSet<ObjectKey> {
+pub fn watched_keys(agent: &Object, objects: &ToolObjects) -> BTreeSet<ObjectKey> {
     let mut keys = objects.deployment.as_deref().map(config_maps_of).unwrap_or_default();
     keys.insert(ObjectKey::new(Kind::SERVICE, agent.namespace(), service_name(agent)));
     keys.extend(objects.autoscaler.clone());

@@ -19,17 +19,17 @@
 //! | `memory` | keeps what the next pass need not read again, and times the settling |
 //! | `orphan` | deletes the Deployments without an agent. This is the only write |
 
-pub(crate) mod app;
-pub(crate) mod cause;
+pub mod app;
+pub mod cause;
 mod chart_label;
 mod delivery;
-pub(crate) mod history;
+pub mod history;
 mod independent;
-pub(crate) mod live;
+pub mod live;
 mod membership;
 pub(super) mod memory;
 pub(super) mod orphan;
-pub(crate) mod synced;
+pub mod synced;
 mod tests_in_git;
 mod tool;
 

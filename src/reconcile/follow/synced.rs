@@ -13,32 +13,32 @@ use crate::ids::{BranchName, CommitSha};
 use crate::object::ObjectKey;
 
 /// The state of an Application, a Kustomization or a HelmRelease, and of its parent.
-pub(crate) struct ToolSync {
+pub struct ToolSync {
     /// The one that is behind.
-    pub(crate) tool: String,
+    pub tool: String,
     /// The last commit that both have begun to apply. `None`: it reports no known commit.
-    pub(crate) commit: Option<CommitSha>,
+    pub commit: Option<CommitSha>,
     /// Whether the cluster has all of that commit.
-    pub(crate) is_complete: bool,
-    pub(crate) error: Option<ToolError>,
+    pub is_complete: bool,
+    pub error: Option<ToolError>,
     /// Whether it deploys each commit of the branch without a request.
-    pub(crate) follows_branch: bool,
+    pub follows_branch: bool,
 }
 
-pub(crate) struct SyncReader<'a> {
-    pub(crate) cluster: &'a dyn ClusterReader,
-    pub(crate) repository: &'a dyn Repository,
+pub struct SyncReader<'a> {
+    pub cluster: &'a dyn ClusterReader,
+    pub repository: &'a dyn Repository,
     /// Only its ancestors and descendants count.
-    pub(crate) reference: &'a CommitSha,
+    pub reference: &'a CommitSha,
     /// `None`: it is unknown.
-    pub(crate) branch: Option<&'a BranchName>,
+    pub branch: Option<&'a BranchName>,
     /// See `Rules::tool_namespaces`.
-    pub(crate) namespaces: &'a [String],
+    pub namespaces: &'a [String],
 }
 
 impl SyncReader<'_> {
     /// `None`: the `workload` has no tool that can be read.
-    pub(crate) async fn read(&self, workload: &ObjectKey) -> Result<Option<ToolSync>, ClusterError> {
+    pub async fn read(&self, workload: &ObjectKey) -> Result<Option<ToolSync>, ClusterError> {
         let Some(live) = foreign(self.cluster, workload).await? else { return Ok(None) };
         let Some(release) = read_applier(self.cluster, &live, self.namespaces).await? else { return Ok(None) };
         let release = ToolStatus(&release);
@@ -66,7 +66,7 @@ impl SyncReader<'_> {
     }
 
     /// Whether the error of a `sync` is known to be about the reference commit, or a later one.
-    pub(crate) async fn has_error_of_reference(&self, sync: &ToolSync) -> bool {
+    pub async fn has_error_of_reference(&self, sync: &ToolSync) -> bool {
         match (sync.error.as_ref().map(|error| error.scope), &sync.commit) {
             // An error from before the commit is about an earlier one.
             (Some(ErrorScope::Latest { since: Some(since) }), _) => {

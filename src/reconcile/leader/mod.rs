@@ -28,7 +28,7 @@ use crate::clock::Clock;
 use crate::cluster::{Cluster, ClusterReader};
 
 use lease::{LeaseTime, time_left};
-pub(crate) use lease::{RENEW_INTERVAL, unheld_since};
+pub use lease::{RENEW_INTERVAL, unheld_since};
 
 pub use elector::{Elector, LeadershipChange};
 pub use fetch_request::request_fetch;

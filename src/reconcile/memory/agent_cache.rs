@@ -36,7 +36,7 @@ const MAX_DELETED: usize = 100;
 
 /// All agents that had a pass since the start.
 #[derive(Default)]
-pub(crate) struct AgentCache(Mutex<Agents>);
+pub struct AgentCache(Mutex<Agents>);
 
 #[derive(Default)]
 struct Agents {
@@ -92,37 +92,37 @@ struct CachedHistory {
 }
 
 /// How a pass has changed the status of an agent.
-pub(crate) struct StatusUpdate {
+pub struct StatusUpdate {
     /// The report of the previous pass.
-    pub(crate) before: Option<RolloutReport>,
+    pub before: Option<RolloutReport>,
     /// The source that the agent does not belong to any more.
-    pub(crate) left: Option<SourceName>,
+    pub left: Option<SourceName>,
     /// Whether the status branch has to be written.
-    pub(crate) is_changed: bool,
+    pub is_changed: bool,
     /// See [`AgentStatus::lasting_problem`]. The second value is the message of the agent.
-    pub(crate) problem: Option<(String, String)>,
+    pub problem: Option<(String, String)>,
 }
 
 /// The data for a commit on a status branch.
-pub(crate) struct StatusData {
-    pub(crate) overview: Overview,
-    pub(crate) statuses: Vec<Arc<CachedStatus>>,
-    pub(crate) histories: Vec<RolloutHistory>,
+pub struct StatusData {
+    pub overview: Overview,
+    pub statuses: Vec<Arc<CachedStatus>>,
+    pub histories: Vec<RolloutHistory>,
 }
 
 impl AgentCache {
-    pub(crate) fn keys(&self) -> Vec<AgentKey> {
+    pub fn keys(&self) -> Vec<AgentKey> {
         self.0.lock().live.keys().cloned().collect()
     }
 
     /// Stores the agents whose AgentRollout has an active rollout.
-    pub(crate) fn set_recorded_rollouts(&self, agents: &[AgentKey]) {
+    pub fn set_recorded_rollouts(&self, agents: &[AgentKey]) {
         self.0.lock().recorded_rollouts = agents.iter().cloned().collect();
     }
 
     /// Whether a rollout of the agent was in progress in its last pass, or at the last resync if
     /// the agent had no pass yet.
-    pub(crate) fn is_rolling_out(&self, agent: &AgentKey) -> bool {
+    pub fn is_rolling_out(&self, agent: &AgentKey) -> bool {
         let agents = self.0.lock();
         match agents.live.get(agent) {
             Some(known) if known.report.is_some() => known.is_rolling_out,
@@ -131,18 +131,18 @@ impl AgentCache {
     }
 
     /// The status of its last pass.
-    pub(crate) fn status_of(&self, agent: &AgentKey) -> Option<Arc<CachedStatus>> {
+    pub fn status_of(&self, agent: &AgentKey) -> Option<Arc<CachedStatus>> {
         self.0.lock().live.get(agent)?.status.clone()
     }
 
     /// The source that the agent belongs to.
-    pub(crate) fn source_of(&self, agent: &AgentKey) -> Option<SourceName> {
+    pub fn source_of(&self, agent: &AgentKey) -> Option<SourceName> {
         self.0.lock().live.get(agent)?.source.clone()
     }
 
     /// Whether the spec is unchanged since the last pass, and the commit that had last changed the
     /// agent at that pass. `None`: the agent had no pass since the start.
-    pub(crate) fn last_spec(&self, live: &Object) -> Option<(bool, Option<CommitSha>)> {
+    pub fn last_spec(&self, live: &Object) -> Option<(bool, Option<CommitSha>)> {
         let agents = self.0.lock();
         let known = agents.live.get(&live.agent_key())?;
         let is_same = *known.spec.as_ref()? == SpecStamp::of(live);
@@ -150,23 +150,23 @@ impl AgentCache {
     }
 
     /// The commit of a decision whose new spec no pass has seen yet.
-    pub(crate) fn unseen_decision(&self, agent: &AgentKey) -> Option<CommitSha> {
+    pub fn unseen_decision(&self, agent: &AgentKey) -> Option<CommitSha> {
         self.0.lock().live.get(agent)?.unseen_decision.clone()
     }
 
     /// The history of its last rollout.
-    pub(crate) fn history(&self, agent: &AgentKey) -> Option<RolloutHistory> {
+    pub fn history(&self, agent: &AgentKey) -> Option<RolloutHistory> {
         self.0.lock().live.get(agent)?.histories.last().map(|known| known.history.clone())
     }
 
     /// The histories of its last rollouts, oldest first.
-    pub(crate) fn histories(&self, agent: &AgentKey) -> Vec<RolloutHistory> {
+    pub fn histories(&self, agent: &AgentKey) -> Vec<RolloutHistory> {
         let agents = self.0.lock();
         agents.live.get(agent).iter().flat_map(|known| &known.histories).map(|known| known.history.clone()).collect()
     }
 
     /// The commit that has started a rollout, if it is known.
-    pub(crate) fn commit_of(&self, agent: &AgentKey, rollout: &RolloutId) -> Option<CommitSha> {
+    pub fn commit_of(&self, agent: &AgentKey, rollout: &RolloutId) -> Option<CommitSha> {
         let agents = self.0.lock();
         let known = agents.live.get(agent)?.histories.iter().find(|known| known.history.rollout == *rollout)?;
         // If this process has not seen the start, the caller has to search the status branch, which
@@ -176,7 +176,7 @@ impl AgentCache {
 
     /// The agents that need a pass after a new commit, even if their manifests are unchanged: their
     /// status may show a problem in git that is solved now, or a new one.
-    pub(crate) fn waiting_for(&self, source: &SourceName, loaded: &LoadedCommit) -> Vec<AgentKey> {
+    pub fn waiting_for(&self, source: &SourceName, loaded: &LoadedCommit) -> Vec<AgentKey> {
         let (invalid, has_unreadable_file) = (&loaded.desired.invalid, !loaded.desired.allows_pruning());
         let is_waiting = |agent: &AgentKey, known: &CachedAgent| {
             // A revert that was pushed during a restart must not wait for the sync of all objects.
@@ -194,7 +194,7 @@ impl AgentCache {
 
     /// Until when the deferrable writes of an agent wait. `None`: they are due. `has_deferrable`:
     /// the current plan has such writes.
-    pub(crate) fn deferred_until(&self, agent: &AgentKey, has_deferrable: bool, now: Timestamp) -> Option<Timestamp> {
+    pub fn deferred_until(&self, agent: &AgentKey, has_deferrable: bool, now: Timestamp) -> Option<Timestamp> {
         let mut agents = self.0.lock();
         let known = agents.live.entry(agent.clone()).or_default();
         if !has_deferrable {
@@ -211,7 +211,7 @@ impl AgentCache {
     }
 
     /// Stores the result of a pass.
-    pub(crate) fn update(
+    pub fn update(
         &self,
         agent: &AgentKey,
         source: Option<&SourceName>,
@@ -250,19 +250,19 @@ impl AgentCache {
 
     /// Notes that a pass knew what a restart loses: the manifests, and what the API server and the
     /// git server refuse. The status of an earlier pass can lack a problem.
-    pub(crate) fn confirm_status(&self, agent: &AgentKey) {
+    pub fn confirm_status(&self, agent: &AgentKey) {
         if let Some(known) = self.0.lock().live.get_mut(agent) {
             known.is_confirmed = true;
         }
     }
 
     /// Whether the statuses of all known agents of these sources are confirmed.
-    pub(crate) fn are_statuses_confirmed(&self, sources: &BTreeSet<SourceName>) -> bool {
+    pub fn are_statuses_confirmed(&self, sources: &BTreeSet<SourceName>) -> bool {
         self.0.lock().live.values().all(|known| known.is_confirmed || !known.is_of(sources))
     }
 
     /// Replaces the status of an agent whose passes fail, unless it has this message already.
-    pub(crate) fn set_failing(&self, source: Option<&SourceName>, mut status: AgentStatus) {
+    pub fn set_failing(&self, source: Option<&SourceName>, mut status: AgentStatus) {
         let mut agents = self.0.lock();
         let known = agents.live.entry(status.agent.clone()).or_default();
         if known.status().is_some_and(|before| before.message == status.message) {
@@ -276,12 +276,12 @@ impl AgentCache {
     }
 
     /// The report of the last pass that the engine has evaluated.
-    pub(crate) fn report(&self, agent: &AgentKey) -> Option<RolloutReport> {
+    pub fn report(&self, agent: &AgentKey) -> Option<RolloutReport> {
         self.0.lock().live.get(agent)?.report()
     }
 
     /// Adds a fact to the history of its rollout.
-    pub(crate) fn add_fact(
+    pub fn add_fact(
         &self,
         agent: &AgentKey,
         fact: &Fact,
@@ -318,7 +318,7 @@ impl AgentCache {
     }
 
     /// Adds the versions and the steps to the history of a rollout that has just started.
-    pub(crate) fn set_start(&self, agent: &AgentKey, rollout: &RolloutId, start: Option<RolloutStart>) {
+    pub fn set_start(&self, agent: &AgentKey, rollout: &RolloutId, start: Option<RolloutStart>) {
         let mut agents = self.0.lock();
         let mut histories = agents.live.get_mut(agent).into_iter().flat_map(|known| &mut known.histories);
         if let Some(known) = histories.find(|known| known.history.rollout == *rollout) {
@@ -327,7 +327,7 @@ impl AgentCache {
     }
 
     /// Remembers the commit of a decision.
-    pub(crate) fn add_commit(&self, decision: &Decision, commit: &CommitSha, now: Timestamp) {
+    pub fn add_commit(&self, decision: &Decision, commit: &CommitSha, now: Timestamp) {
         let mut agents = self.0.lock();
         let known = agents.live.entry(decision.agent.clone()).or_default();
         // The removal of a patch can leave the spec as it is.
@@ -338,7 +338,7 @@ impl AgentCache {
     }
 
     /// Removes a deleted agent, and ends its rollout. Returns whether it was known.
-    pub(crate) fn remove(&self, agent: &AgentKey, now: Timestamp) -> bool {
+    pub fn remove(&self, agent: &AgentKey, now: Timestamp) -> bool {
         let mut agents = self.0.lock();
         let Some(mut known) = agents.live.remove(agent) else { return false };
         if let Some(active) = known.report().and_then(|report| report.state.active) {
@@ -356,7 +356,7 @@ impl AgentCache {
 
     /// Ends the rollout in a status that `writer` has `published`, if its agent was deleted while
     /// Serin was not running. Call this only after all agents had a pass.
-    pub(crate) fn end_deleted(&self, writer: &SourceName, published: AgentStatus, now: Timestamp) {
+    pub fn end_deleted(&self, writer: &SourceName, published: AgentStatus, now: Timestamp) {
         let AgentStatus { agent, rollout: Some(rollout), created_at, .. } = published else { return };
         let Agents { live, deleted, .. } = &mut *self.0.lock();
         // An agent that was created again does not continue the rollout.
@@ -374,23 +374,23 @@ impl AgentCache {
     }
 
     /// Removes and returns all agents.
-    pub(crate) fn clear(&self) -> Vec<AgentKey> {
+    pub fn clear(&self) -> Vec<AgentKey> {
         std::mem::take(&mut *self.0.lock()).live.into_keys().collect()
     }
 
     /// Filters for agents that had no complete pass since the start.
-    pub(crate) fn without_status(&self, agents: impl Iterator<Item = AgentKey>) -> Vec<AgentKey> {
+    pub fn without_status(&self, agents: impl Iterator<Item = AgentKey>) -> Vec<AgentKey> {
         let known = self.0.lock();
         agents.filter(|agent| known.live.get(agent).is_none_or(|known| known.status.is_none())).collect()
     }
 
     /// The files with the histories of the last rollouts.
-    pub(crate) fn history_paths(&self, sources: &BTreeSet<SourceName>) -> BTreeSet<TreePath> {
+    pub fn history_paths(&self, sources: &BTreeSet<SourceName>) -> BTreeSet<TreePath> {
         self.paths_of_histories(sources, |_| true)
     }
 
     /// The files with histories that still have to be completed from the status branch.
-    pub(crate) fn partial_history_paths(&self, sources: &BTreeSet<SourceName>) -> BTreeSet<TreePath> {
+    pub fn partial_history_paths(&self, sources: &BTreeSet<SourceName>) -> BTreeSet<TreePath> {
         self.paths_of_histories(sources, |known| known.is_partial)
     }
 
@@ -406,7 +406,7 @@ impl AgentCache {
 
     /// Completes histories from the files of a status branch. `searched` are the paths of all
     /// histories that were looked for.
-    pub(crate) fn restore_histories(
+    pub fn restore_histories(
         &self,
         sources: &BTreeSet<SourceName>,
         files: &BTreeMap<TreePath, Vec<u8>>,
@@ -419,20 +419,20 @@ impl AgentCache {
     }
 
     /// See [`CachedAgent::restore_status`].
-    pub(crate) fn restore_status(&self, sources: &BTreeSet<SourceName>, published: &AgentStatus) {
+    pub fn restore_status(&self, sources: &BTreeSet<SourceName>, published: &AgentStatus) {
         if let Some(known) = self.0.lock().live.get_mut(&published.agent).filter(|known| known.is_of(sources)) {
             known.restore_status(published);
         }
     }
 
     /// The statuses and histories of all agents of these sources. Marks them as published.
-    pub(crate) fn take_all(&self, sources: &BTreeSet<SourceName>) -> StatusData {
+    pub fn take_all(&self, sources: &BTreeSet<SourceName>) -> StatusData {
         self.take(sources, |_| true)
     }
 
     /// The statuses and histories that are not published yet. Marks them as published. Call this
     /// only after the last commit has succeeded.
-    pub(crate) fn take_changed(&self, sources: &BTreeSet<SourceName>) -> StatusData {
+    pub fn take_changed(&self, sources: &BTreeSet<SourceName>) -> StatusData {
         self.0.lock().deleted.retain(|(_, known)| known.is_unpublished || !known.is_of(sources));
         self.take(sources, |known| known.is_unpublished)
     }

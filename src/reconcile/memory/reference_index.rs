@@ -22,7 +22,7 @@ use crate::workload;
 
 /// Something that an agent refers to.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Referent {
+pub enum Referent {
     /// All versions of a prompt pack: namespace and `spec.packName`.
     Pack(String, String),
     /// One object: another agent, a Provider, a credential, a ToolRegistry, a RolloutAnalysis, the
@@ -41,7 +41,7 @@ pub(crate) enum Referent {
 
 /// The references of all agents.
 #[derive(Default)]
-pub(crate) struct ReferenceIndex(Mutex<Tables>);
+pub struct ReferenceIndex(Mutex<Tables>);
 
 #[derive(Default)]
 struct Tables {
@@ -60,7 +60,7 @@ impl Tables {
 impl ReferenceIndex {
     /// Replaces the references of an agent. Returns whether any is new. Earlier changes of a new
     /// reference's target have not woken the agent.
-    pub(crate) fn replace(&self, agent: &AgentKey, referents: BTreeSet<Referent>) -> bool {
+    pub fn replace(&self, agent: &AgentKey, referents: BTreeSet<Referent>) -> bool {
         let mut tables = self.0.lock();
         let before = tables.by_agent.remove(agent).unwrap_or_default();
         let shared = |referent: Referent| before.get(&referent).cloned().unwrap_or_else(|| Arc::new(referent));
@@ -80,7 +80,7 @@ impl ReferenceIndex {
     }
 
     /// Adds references of an agent, until the next [`Self::replace`].
-    pub(crate) fn add(&self, agent: &AgentKey, referents: impl Iterator<Item = Referent>) {
+    pub fn add(&self, agent: &AgentKey, referents: impl Iterator<Item = Referent>) {
         for new in referents.map(Arc::new) {
             let mut tables = self.0.lock();
             tables.by_referent.insert((Arc::clone(&new), agent.clone()));
@@ -89,17 +89,17 @@ impl ReferenceIndex {
     }
 
     /// Removes a deleted agent.
-    pub(crate) fn remove(&self, agent: &AgentKey) {
+    pub fn remove(&self, agent: &AgentKey) {
         let _has_new = self.replace(agent, BTreeSet::new());
     }
 
     /// Forgets all agents, until their next pass.
-    pub(crate) fn clear(&self) {
+    pub fn clear(&self) {
         *self.0.lock() = Tables::default();
     }
 
     /// Filters `agents` for the agents that refer to one of `objects`, or that had no pass yet.
-    pub(crate) fn possible_users(&self, agents: Vec<AgentKey>, objects: &[&ObjectKey]) -> Vec<AgentKey> {
+    pub fn possible_users(&self, agents: Vec<AgentKey>, objects: &[&ObjectKey]) -> Vec<AgentKey> {
         let tables = self.0.lock();
         let users = objects.iter().flat_map(|object| tables.agents_of(Referent::Object((*object).clone())));
         let users: BTreeSet<&AgentKey> = users.collect();
@@ -107,52 +107,52 @@ impl ReferenceIndex {
     }
 
     /// Whether a pass over the agent has begun.
-    pub(crate) fn has(&self, agent: &AgentKey) -> bool {
+    pub fn has(&self, agent: &AgentKey) -> bool {
         self.0.lock().by_agent.contains_key(agent)
     }
 
     /// The agents for which a pass has begun.
-    pub(crate) fn agents(&self) -> Vec<AgentKey> {
+    pub fn agents(&self) -> Vec<AgentKey> {
         self.0.lock().by_agent.keys().cloned().collect()
     }
 
     /// The agents that refer to an object.
-    pub(crate) fn to_object(&self, object: &ObjectKey) -> BTreeSet<AgentKey> {
+    pub fn to_object(&self, object: &ObjectKey) -> BTreeSet<AgentKey> {
         self.to(&Referent::Object(object.clone()))
     }
 
     /// The agents that refer to a pack by its name.
-    pub(crate) fn to_pack(&self, namespace: &str, name: &str) -> BTreeSet<AgentKey> {
+    pub fn to_pack(&self, namespace: &str, name: &str) -> BTreeSet<AgentKey> {
         self.to(&Referent::Pack(namespace.to_owned(), name.to_owned()))
     }
 
-    pub(crate) fn to(&self, referent: &Referent) -> BTreeSet<AgentKey> {
+    pub fn to(&self, referent: &Referent) -> BTreeSet<AgentKey> {
         self.0.lock().agents_of(referent.clone()).cloned().collect()
     }
 }
 
 /// The objects that an AgentRuntime names.
 #[derive(Debug, Default)]
-pub(crate) struct AgentReferences {
+pub struct AgentReferences {
     /// `spec.packName` of packs in the agent's namespace.
-    pub(crate) packs: BTreeSet<String>,
-    pub(crate) providers: BTreeSet<ObjectKey>,
-    pub(crate) tool_registries: BTreeSet<ObjectKey>,
-    pub(crate) analyses: BTreeSet<ObjectKey>,
+    pub packs: BTreeSet<String>,
+    pub providers: BTreeSet<ObjectKey>,
+    pub tool_registries: BTreeSet<ObjectKey>,
+    pub analyses: BTreeSet<ObjectKey>,
     /// Other agents that this one calls.
-    pub(crate) peers: BTreeSet<ObjectKey>,
+    pub peers: BTreeSet<ObjectKey>,
     /// Routes of the user, and the objects that belong to them.
-    pub(crate) routes: BTreeSet<ObjectKey>,
+    pub routes: BTreeSet<ObjectKey>,
     /// The copies that its pods read instead of objects from git.
-    pub(crate) copies: BTreeSet<ObjectKey>,
+    pub copies: BTreeSet<ObjectKey>,
     /// The objects of its `workloadRef`.
-    pub(crate) workload: BTreeSet<ObjectKey>,
+    pub workload: BTreeSet<ObjectKey>,
 }
 
 impl AgentReferences {
     /// Reads the references of an AgentRuntime: in its spec, in its candidate, and in the recorded
     /// state of its rollouts.
-    pub(crate) fn of(agent: &Object, state: &RolloutState) -> Self {
+    pub fn of(agent: &Object, state: &RolloutState) -> Self {
         let namespace = agent.namespace();
         let key = |kind: Kind, reference: &Value| {
             let text = |field| reference.get(field).and_then(Value::as_str).filter(|text| !text.is_empty());
@@ -189,7 +189,7 @@ impl AgentReferences {
     }
 
     /// All of them, for an agent in `namespace`.
-    pub(crate) fn referents(&self, namespace: &str) -> BTreeSet<Referent> {
+    pub fn referents(&self, namespace: &str) -> BTreeSet<Referent> {
         let packs = self.packs.iter().map(|name| Referent::Pack(namespace.to_owned(), name.clone()));
         let objects = self.providers.iter().chain(&self.tool_registries).chain(&self.analyses);
         let objects = objects.chain(&self.peers).chain(&self.routes).chain(&self.copies).chain(&self.workload);
@@ -199,7 +199,7 @@ impl AgentReferences {
 
 /// The keys of [`workload_objects`]. While the agent is being deleted, also the keys of the
 /// ConfigMaps that its pods read.
-pub(crate) fn workload_keys(agent: &Object) -> Vec<ObjectKey> {
+pub fn workload_keys(agent: &Object) -> Vec<ObjectKey> {
     let content = if adopts_objects(agent) && agent.is_terminating() { VersionContent::of(agent) } else { None };
     let config_maps = content.unwrap_or_default().items.into_iter().map(|item| item.key());
     workload_objects(agent).iter().map(Object::key).chain(config_maps).collect()

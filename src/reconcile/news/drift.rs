@@ -10,7 +10,7 @@ use crate::telemetry::event;
 
 impl Controller {
     /// Records an Event for each of the `agents`, and without any for the `changed` object.
-    pub(crate) async fn report_drift(
+    pub async fn report_drift(
         &self,
         leading: &Leading,
         changed: &Object,

@@ -17,7 +17,7 @@ pub(super) struct LostContent(Mutex<(Option<CommitSha>, BTreeSet<ObjectKey>)>);
 
 impl Source {
     /// The last manifest up to the commit `tip` that had this content.
-    pub(crate) async fn earlier_content(
+    pub async fn earlier_content(
         &self,
         tip: &CommitSha,
         item: &ContentItem,

@@ -73,7 +73,7 @@ enum ReadCommit {
 
 /// The right to fetch a source and to load the result. Without it, a slow pass could load an older
 /// commit last, and the next sync would revert a newer one.
-pub(crate) struct FetchGuard<'a> {
+pub struct FetchGuard<'a> {
     _lock: tokio::sync::MutexGuard<'a, ()>,
     term: u64,
 }

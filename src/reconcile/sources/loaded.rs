@@ -24,8 +24,8 @@ pub struct LoadedCommit {
     /// The policies of the settings and of the repository.
     pub policies: Arc<Policies>,
     /// The overlay, if the source is built. `snapshot` and the manifests then name its built files.
-    pub(crate) overlay: Option<Overlay>,
-    pub(crate) skipped: SkippedObjects,
+    pub overlay: Option<Overlay>,
+    pub skipped: SkippedObjects,
 }
 
 impl LoadedCommit {
@@ -35,12 +35,12 @@ impl LoadedCommit {
     }
 
     /// The manifest of an object, if it has this content.
-    pub(crate) fn with_content(&self, item: &ContentItem) -> Option<Arc<Object>> {
+    pub fn with_content(&self, item: &ContentItem) -> Option<Arc<Object>> {
         self.desired.objects.get(&item.key()).map(|manifest| manifest.object()).filter(|object| item.is_in(object))
     }
 
     /// A warning for each skipped object that has changed, or is certainly new.
-    pub(crate) fn skipped_changes(&self, before: &Self) -> Vec<String> {
+    pub fn skipped_changes(&self, before: &Self) -> Vec<String> {
         let is_complete = before.desired.allows_pruning();
         let changed = self
             .skipped
@@ -52,7 +52,7 @@ impl LoadedCommit {
             .collect()
     }
 
-    pub(crate) fn schema_note(&self) -> Option<String> {
+    pub fn schema_note(&self) -> Option<String> {
         self.overlay.as_ref()?.build.remarks.schema.clone()
     }
 
@@ -67,14 +67,14 @@ impl LoadedCommit {
     }
 
     /// The file and the line in git that declare an object with a valid manifest.
-    pub(crate) fn place_of(&self, key: &ObjectKey) -> Option<(TreePath, u32)> {
+    pub fn place_of(&self, key: &ObjectKey) -> Option<(TreePath, u32)> {
         let manifest = self.desired.objects.get(key)?;
         let of_build = self.overlay.as_ref().map(|overlay| overlay.build.place_of(&manifest.file));
         of_build.or_else(|| Some((manifest.file.clone(), manifest.line)))
     }
 
     /// A later finding about a manifest, at its place in git.
-    pub(crate) fn locate(&self, finding: Diagnostic) -> Diagnostic {
+    pub fn locate(&self, finding: Diagnostic) -> Diagnostic {
         match &self.overlay {
             Some(overlay) => overlay.build.locate(finding),
             None => finding,
@@ -82,13 +82,13 @@ impl LoadedCommit {
     }
 
     /// The file of `snapshot` that one of its diagnostics is about, and the line.
-    pub(crate) fn file_with<'a>(&'a self, problem: &'a Diagnostic) -> (&'a TreePath, u32) {
+    pub fn file_with<'a>(&'a self, problem: &'a Diagnostic) -> (&'a TreePath, u32) {
         let built = self.overlay.as_ref().zip(problem.object.as_ref()).and_then(|(it, key)| it.build.file_of(key));
         built.map_or((&problem.file, problem.position.line), |file| (file, 1))
     }
 
     /// The diagnostics of an invalid manifest. `None`: it is valid, or the object has none.
-    pub(crate) fn why_invalid(&self, key: &ObjectKey) -> Option<String> {
+    pub fn why_invalid(&self, key: &ObjectKey) -> Option<String> {
         if !self.desired.invalid.contains(key) {
             return None;
         }
@@ -101,7 +101,7 @@ impl LoadedCommit {
     }
 
     /// The first file that may contain any object, and why. `None`: there is none.
-    pub(crate) fn unreadable(&self) -> Option<String> {
+    pub fn unreadable(&self) -> Option<String> {
         let Desired { unreadable, diagnostics, .. } = &self.desired;
         let (file, why_unknown) = unreadable.first_key_value()?;
         let problem = summary(diagnostics.iter().filter(|problem| problem.file == *file));

@@ -21,7 +21,7 @@ use crate::rollout::{CandidateRemoval, ClusterManifest};
 const CANDIDATE: &str = "/spec/rollout/candidate";
 
 /// Whether a candidate was removed and added again.
-pub(crate) enum Removal {
+pub enum Removal {
     Found(CandidateRemoval),
     None,
     /// The history cannot be searched to the end, for this reason.
@@ -31,7 +31,7 @@ pub(crate) enum Removal {
 /// Finds the last commit between `since` and `loaded` in which the agent had no candidate. Finds
 /// nothing if the agent has no candidate in `loaded`. If the loaded manifest has no
 /// `spec.rollout.candidate`, an edit that is rolled out counts as a candidate.
-pub(crate) async fn removal_since(
+pub async fn removal_since(
     source: &Source,
     agent: &AgentKey,
     since: &CommitSha,
@@ -88,7 +88,7 @@ async fn removal_of_content(
 
 /// The newest commit up to `tip` that has changed the manifest of an agent, its content or its
 /// Deployment.
-pub(crate) async fn last_change(
+pub async fn last_change(
     source: &Source,
     agent: &AgentKey,
     tip: &CommitSha,
@@ -138,7 +138,7 @@ async fn last_change_of(
 
 /// The last valid versions of an agent's manifest, up to the commit `tip`. The state remembers the
 /// older ones that the engine has seen.
-pub(crate) async fn recent_manifests(
+pub async fn recent_manifests(
     source: &Source,
     agent: &AgentKey,
     tip: &CommitSha,
@@ -152,7 +152,7 @@ pub(crate) async fn recent_manifests(
 
 /// Gives the last proven version the fields of its pods, of which the status branch has only a
 /// digest. Returns whether they are known now.
-pub(crate) async fn restore_proven_pods(
+pub async fn restore_proven_pods(
     source: &Source,
     agent: &AgentKey,
     tip: &CommitSha,
@@ -277,7 +277,7 @@ impl<'a> ManifestHistory<'a> {
 
 /// The file that had the manifest `key` at the commit `earlier`. At the commit `later`, the
 /// manifest is in `later_file`.
-pub(crate) async fn earlier_file(
+pub async fn earlier_file(
     source: &Source,
     key: &ObjectKey,
     earlier: &CommitSha,
@@ -307,7 +307,7 @@ pub(crate) async fn earlier_file(
 
 /// The manifest `key` in a version of a file. `None` if it is missing or invalid, or if the file is
 /// too large.
-pub(crate) async fn read_manifest(
+pub async fn read_manifest(
     source: &Source,
     key: &ObjectKey,
     file: &TreePath,

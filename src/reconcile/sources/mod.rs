@@ -4,24 +4,24 @@
 //! writes an object.
 
 pub(super) mod all;
-pub(crate) mod commit_board;
+pub mod commit_board;
 mod content_history;
 mod file_loader;
 mod files;
 mod history;
-pub(crate) mod host;
+pub mod host;
 mod loaded;
-pub(crate) mod manifest_history;
-pub(crate) mod outbox;
+pub mod manifest_history;
+pub mod outbox;
 mod overlay;
 mod own_commits;
 mod object_history;
 mod remote;
-pub(crate) mod request_book;
+pub mod request_book;
 mod status;
-pub(crate) mod status_files;
-pub(crate) mod sync_state;
-pub(crate) mod unapplied;
+pub mod status_files;
+pub mod sync_state;
+pub mod unapplied;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -51,39 +51,39 @@ use crate::rollout::DecisionProgress;
 use crate::rollout::input::freeze::Freeze;
 use crate::settings::SourceOptions;
 
-pub(crate) use files::FetchGuard;
+pub use files::FetchGuard;
 pub use loaded::LoadedCommit;
-pub(crate) use status::MAX_NAMED;
+pub use status::MAX_NAMED;
 
 /// A source and its state. Each part has a lock of its own, and holds it for one call at most.
-pub(crate) struct Source {
-    pub(crate) options: SourceOptions,
-    pub(crate) repository: Arc<dyn Repository>,
-    pub(crate) tree: ManifestTree,
+pub struct Source {
+    pub options: SourceOptions,
+    pub repository: Arc<dyn Repository>,
+    pub tree: ManifestTree,
     overlay_views: OverlayViews,
-    pub(crate) other_branches: OtherBranches,
+    pub other_branches: OtherBranches,
     files: Files,
-    pub(crate) remote: RemoteState,
-    pub(crate) sync_state: SyncState,
-    pub(crate) unapplied: UnappliedObjects,
-    pub(crate) outbox: Outbox,
-    pub(crate) host: Option<SourceHost>,
+    pub remote: RemoteState,
+    pub sync_state: SyncState,
+    pub unapplied: UnappliedObjects,
+    pub outbox: Outbox,
+    pub host: Option<SourceHost>,
     /// The freeze at the last call of `has_new_freeze`.
     known_freeze: Mutex<Option<Freeze>>,
     /// The other clusters that decide about the same manifests.
-    pub(crate) rivals: Mutex<Vec<ClusterName>>,
+    pub rivals: Mutex<Vec<ClusterName>>,
     /// The problems that the status branch was told about.
-    pub(crate) known_problems: Mutex<Vec<String>>,
-    pub(crate) own_commits: OwnCommits,
+    pub known_problems: Mutex<Vec<String>>,
+    pub own_commits: OwnCommits,
     /// Locked while a copy of content is made or deleted.
-    pub(crate) copying: tokio::sync::Mutex<()>,
+    pub copying: tokio::sync::Mutex<()>,
     lost_content: LostContent,
     summary: watch::Sender<Option<String>>,
 }
 
 impl Source {
     /// A source that was not fetched yet.
-    pub(crate) fn new(options: SourceOptions, repository: Arc<dyn Repository>) -> Self {
+    pub fn new(options: SourceOptions, repository: Arc<dyn Repository>) -> Self {
         Self {
             tree: ManifestTree::new(Arc::clone(&repository), &options.root, &options.rules),
             overlay_views: OverlayViews::default(),
@@ -107,14 +107,14 @@ impl Source {
     }
 
     /// Starts with the files of another source, so that it only parses those that differ.
-    pub(crate) fn reuse_files(&self, other: &Self) {
+    pub fn reuse_files(&self, other: &Self) {
         self.files.reuse(&other.files);
         self.tree.reuse(&other.tree);
     }
 
     /// Forgets the loaded commit and all decisions, because another leader may have changed the
     /// branch. A sync of an old commit would revert what people have pushed since.
-    pub(crate) fn start_over(&self) {
+    pub fn start_over(&self) {
         // In this order, a sync that begins in between has no effect.
         self.remote.start_over();
         self.files.start_over();
@@ -128,24 +128,24 @@ impl Source {
     }
 
     /// The commit that was loaded last.
-    pub(crate) fn loaded(&self) -> Option<Arc<LoadedCommit>> {
+    pub fn loaded(&self) -> Option<Arc<LoadedCommit>> {
         self.files.loaded()
     }
 
     /// Loads the manifests of a commit. Reads only files that have changed since the last one.
-    pub(crate) async fn load(&self, commit: &CommitSha) -> Result<Arc<LoadedCommit>, RepositoryError> {
+    pub async fn load(&self, commit: &CommitSha) -> Result<Arc<LoadedCommit>, RepositoryError> {
         let guard = self.begin_fetch().await;
         self.load_fetched(&guard, commit).await
     }
 
     /// Waits until no other pass fetches this source.
-    pub(crate) async fn begin_fetch(&self) -> FetchGuard<'_> {
+    pub async fn begin_fetch(&self) -> FetchGuard<'_> {
         self.files.begin_fetch().await
     }
 
     /// Loads a commit that was fetched under `guard`. If [`Self::start_over`] was called since, the
     /// commit is returned but not stored.
-    pub(crate) async fn load_fetched(
+    pub async fn load_fetched(
         &self,
         guard: &FetchGuard<'_>,
         commit: &CommitSha,
@@ -156,13 +156,13 @@ impl Source {
 
     /// Reads the history of unreadable files, so that other objects can be pruned. Returns
     /// whether there were any to read.
-    pub(crate) async fn read_history(&self) -> Result<bool, RepositoryError> {
+    pub async fn read_history(&self) -> Result<bool, RepositoryError> {
         self.files.read_history(&self.tree).await
     }
 
     /// Takes the deletions out of a plan that would delete too many objects, unless a trailer of
     /// the commit confirms them. Returns the reason if it does so.
-    pub(crate) async fn stop_unconfirmed_prune(
+    pub async fn stop_unconfirmed_prune(
         &self,
         loaded: &LoadedCommit,
         plan: &mut SyncPlan,
@@ -173,17 +173,17 @@ impl Source {
 
     /// Whether a commit was loaded, or could not be fetched or loaded. Until then, other sources
     /// wait before they take over or delete objects.
-    pub(crate) fn was_tried(&self) -> bool {
+    pub fn was_tried(&self) -> bool {
         self.loaded().is_some() || self.remote.error().is_some()
     }
 
     /// The loaded commit, and what is wrong, for people. `None` before the first fetch.
-    pub(crate) fn summary(&self) -> watch::Receiver<Option<String>> {
+    pub fn summary(&self) -> watch::Receiver<Option<String>> {
         self.summary.subscribe()
     }
 
     /// `other` is a problem that only the controller knows.
-    pub(crate) fn update_summary(&self, other: Option<String>) {
+    pub fn update_summary(&self, other: Option<String>) {
         let loaded = self.loaded();
         let unreadable = || {
             let why = loaded.as_ref()?.unreadable()?;
@@ -201,29 +201,29 @@ impl Source {
     }
 
     /// Fetches the revision that the source follows.
-    pub(crate) async fn fetch(&self, now: Timestamp) -> Result<CommitSha, RepositoryError> {
+    pub async fn fetch(&self, now: Timestamp) -> Result<CommitSha, RepositoryError> {
         self.remote.fetch(&self.options.name, &*self.repository, now).await
     }
 
     /// Whether a sync has finished since the start.
-    pub(crate) fn has_synced(&self) -> bool {
+    pub fn has_synced(&self) -> bool {
         self.sync_state.commit().is_some()
     }
 
     /// Whether the loaded commit was not synced yet. The pass that loaded it may have failed before
     /// it queued the sync.
-    pub(crate) fn awaits_sync(&self) -> bool {
+    pub fn awaits_sync(&self) -> bool {
         self.loaded().is_some_and(|loaded| self.sync_state.commit().as_ref() != Some(&loaded.commit))
     }
 
     /// Remembers which objects a sync deletes, and which it leaves to other sources. Returns the
     /// objects that are not pruned for a new reason.
-    pub(crate) fn note_plan(&self, plan: &SyncPlan) -> Vec<SkippedObject> {
+    pub fn note_plan(&self, plan: &SyncPlan) -> Vec<SkippedObject> {
         self.unapplied.note_plan(plan, self.loaded().as_ref().map(|loaded| &loaded.desired))
     }
 
     /// Whether the live object has to be pruned, if it belongs to this source.
-    pub(crate) fn prunes(&self, key: &ObjectKey) -> bool {
+    pub fn prunes(&self, key: &ObjectKey) -> bool {
         let Some(loaded) = self.loaded() else { return false };
         let desired = &loaded.desired;
         let is_in_git = desired.objects.contains_key(key) || desired.invalid.contains(key);
@@ -233,7 +233,7 @@ impl Source {
 
     /// Why an agent of this source has no manifest, but was not deleted. `None`: it was, or the
     /// source is not loaded yet.
-    pub(crate) fn why_absent(&self, agent: &AgentKey) -> Option<String> {
+    pub fn why_absent(&self, agent: &AgentKey) -> Option<String> {
         self.remote.load_error().or_else(|| {
             let loaded = self.loaded().filter(|loaded| !loaded.contains(&ObjectKey::agent(agent)))?;
             let unreadable = loaded.unreadable();
@@ -244,7 +244,7 @@ impl Source {
     }
 
     /// Whether another source follows the same branch of the same repository.
-    pub(crate) fn is_sibling_of(&self, other: &Self) -> bool {
+    pub fn is_sibling_of(&self, other: &Self) -> bool {
         self.options.name != other.options.name
             && self.options.branch.is_some()
             && self.options.branch == other.options.branch
@@ -260,25 +260,25 @@ impl Source {
     }
 
     /// Whether both write their status to the same branch.
-    pub(crate) fn shares_status_with(&self, other: &Self) -> bool {
+    pub fn shares_status_with(&self, other: &Self) -> bool {
         let branch = |source: &Self| source.options.status.as_ref().map(|(branch, _)| branch.clone());
         branch(self) == branch(other) && self.is_of_repository_of(other)
     }
 
     /// Whether `.serin/freeze` has changed since the last call.
-    pub(crate) fn has_new_freeze(&self, loaded: &LoadedCommit) -> bool {
+    pub fn has_new_freeze(&self, loaded: &LoadedCommit) -> bool {
         let before = std::mem::replace(&mut *self.known_freeze.lock(), loaded.freeze.clone());
         before != loaded.freeze
     }
 
     /// Adds a decision for the commit `tip` to the outbox. Returns whether a push has to be queued.
     #[must_use]
-    pub(crate) fn add_decision(&self, decision: &Decision, tip: &CommitSha) -> bool {
+    pub fn add_decision(&self, decision: &Decision, tip: &CommitSha) -> bool {
         self.decided_directory().is_some() && self.outbox.add(decision, tip)
     }
 
     /// The state of the last decision about an agent.
-    pub(crate) fn decision_progress(&self, agent: &AgentKey) -> DecisionProgress {
+    pub fn decision_progress(&self, agent: &AgentKey) -> DecisionProgress {
         match &self.options {
             SourceOptions { rules, .. } if !rules.decides => DecisionProgress::Elsewhere,
             SourceOptions { branch: None, .. } => DecisionProgress::ReadOnly,
@@ -287,7 +287,7 @@ impl Source {
     }
 
     /// The directory whose rollouts this cluster decides. `None`: it decides about none.
-    pub(crate) fn decided_directory(&self) -> Option<DecidedDirectory> {
+    pub fn decided_directory(&self) -> Option<DecidedDirectory> {
         let branch = self.options.branch.clone().filter(|_| self.options.rules.decides)?;
         let Self { options: SourceOptions { root, requires_signatures, .. }, .. } = self;
         Some(DecidedDirectory { branch, path: root.clone(), requires_signatures: *requires_signatures })

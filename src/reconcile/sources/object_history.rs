@@ -14,7 +14,7 @@ use crate::render::FileWalk;
 
 impl Source {
     /// The objects of `needed` that `loaded` lacks. `file` has the agent that names it.
-    pub(crate) async fn lost_objects(
+    pub async fn lost_objects(
         &self,
         loaded: &LoadedCommit,
         file: &TreePath,

@@ -7,14 +7,14 @@ use crate::report::{SourceStatus, UnappliedManifest};
 use crate::text::shorten;
 
 /// How many manifests that are not applied are named. A ConfigMap has at most 1 MiB.
-pub(crate) const MAX_NAMED: usize = 20;
+pub const MAX_NAMED: usize = 20;
 
 /// How many characters a message has. It can quote long values.
 const MAX_CHARS: usize = 500;
 
 impl Source {
     /// What people should know about the source.
-    pub(crate) fn status(&self) -> SourceStatus {
+    pub fn status(&self) -> SourceStatus {
         let loaded = self.loaded();
         let (not_applied, more_not_applied) =
             loaded.as_ref().map(|loaded| self.not_applied(loaded)).unwrap_or_default();
@@ -36,14 +36,14 @@ impl Source {
     }
 
     /// The objects whose manifests are invalid or refused.
-    pub(crate) fn unapplied_manifests(&self, loaded: &LoadedCommit) -> Vec<ObjectKey> {
+    pub fn unapplied_manifests(&self, loaded: &LoadedCommit) -> Vec<ObjectKey> {
         let desired = &loaded.desired;
         let refused = self.unapplied.refused().into_iter().filter(|key| desired.objects.contains_key(key));
         desired.invalid.iter().cloned().chain(refused).collect()
     }
 
     /// Why the manifest of an object is not applied.
-    pub(crate) fn why_unapplied(&self, loaded: &LoadedCommit, key: &ObjectKey) -> Option<String> {
+    pub fn why_unapplied(&self, loaded: &LoadedCommit, key: &ObjectKey) -> Option<String> {
         loaded.why_invalid(key).or_else(|| self.unapplied.refusal(key))
     }
 

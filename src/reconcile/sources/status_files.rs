@@ -21,11 +21,11 @@ const READ_BATCH: usize = 32;
 /// The tips of the status branches of other clusters, each with the time of its next fetch. Many
 /// agents can wait for the same branch.
 #[derive(Default)]
-pub(crate) struct OtherBranches(pub(crate) tokio::sync::Mutex<BTreeMap<ClusterName, (FetchedTip, Timestamp)>>);
+pub struct OtherBranches(pub tokio::sync::Mutex<BTreeMap<ClusterName, (FetchedTip, Timestamp)>>);
 
-pub(crate) type FetchedTip = Result<CommitSha, String>;
+pub type FetchedTip = Result<CommitSha, String>;
 
-pub(crate) async fn read_files(
+pub async fn read_files(
     source: &Source,
     snapshot: &Snapshot,
     is_wanted: impl Fn(&TreePath) -> bool,
@@ -49,7 +49,7 @@ pub(crate) async fn read_files(
 }
 
 /// The status of an agent at a commit of the status branch. `None` if it is missing or invalid.
-pub(crate) async fn read_status(
+pub async fn read_status(
     source: &Source,
     commit: &CommitSha,
     agent: &AgentKey,

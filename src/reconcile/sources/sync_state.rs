@@ -9,7 +9,7 @@ use crate::reconcile::sources::LoadedCommit;
 
 /// The state of the syncs of a source.
 #[derive(Default)]
-pub(crate) struct SyncState(Mutex<State>);
+pub struct SyncState(Mutex<State>);
 
 #[derive(Default)]
 struct State {
@@ -24,22 +24,22 @@ struct State {
 }
 
 /// A running sync.
-pub(crate) struct SyncRun {
+pub struct SyncRun {
     /// The commit that was applied completely. `None`: compare everything.
-    pub(crate) before: Option<Arc<LoadedCommit>>,
+    pub before: Option<Arc<LoadedCommit>>,
     term: u64,
     full_requests: u64,
 }
 
 impl SyncState {
     /// Begins a sync. If it fails, the next one compares everything.
-    pub(crate) fn begin(&self) -> SyncRun {
+    pub fn begin(&self) -> SyncRun {
         let mut state = self.0.lock();
         SyncRun { before: state.complete.take(), term: state.term, full_requests: state.full_requests }
     }
 
     /// Ends a sync. `is_complete`: everything in `loaded` was applied.
-    pub(crate) fn finish(&self, run: &SyncRun, loaded: &Arc<LoadedCommit>, is_complete: bool) {
+    pub fn finish(&self, run: &SyncRun, loaded: &Arc<LoadedCommit>, is_complete: bool) {
         let mut state = self.0.lock();
         if state.term != run.term {
             return;
@@ -50,18 +50,18 @@ impl SyncState {
     }
 
     /// Makes the next sync compare everything. Returns `false` if it would have done so anyway.
-    pub(crate) fn compare_all_next(&self) -> bool {
+    pub fn compare_all_next(&self) -> bool {
         let mut state = self.0.lock();
         state.full_requests += 1;
         state.complete.take().is_some()
     }
 
     /// The commit of the last finished sync.
-    pub(crate) fn commit(&self) -> Option<CommitSha> {
+    pub fn commit(&self) -> Option<CommitSha> {
         self.0.lock().commit.clone()
     }
 
-    pub(crate) fn start_over(&self) {
+    pub fn start_over(&self) {
         let mut state = self.0.lock();
         state.term += 1;
         (state.commit, state.complete) = (None, None);

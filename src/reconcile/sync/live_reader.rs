@@ -14,14 +14,11 @@ use crate::object::{Kind, Object, ObjectKey};
 
 /// The kinds of which Serin watches only the objects of agents. A source can contain other objects
 /// of these kinds.
-pub(crate) const PARTLY_WATCHED: [Kind; 6] =
+pub const PARTLY_WATCHED: [Kind; 6] =
     [Kind::DEPLOYMENT, Kind::SERVICE, Kind::SERVICE_ACCOUNT, Kind::ROLE, Kind::ROLE_BINDING, Kind::SECRET];
 
 /// The live object of a manifest.
-pub(crate) async fn live_object(
-    cluster: &dyn ClusterReader,
-    key: &ObjectKey,
-) -> Result<Option<Arc<Object>>, ClusterError> {
+pub async fn live_object(cluster: &dyn ClusterReader, key: &ObjectKey) -> Result<Option<Arc<Object>>, ClusterError> {
     if PARTLY_WATCHED.contains(&key.kind) { cluster.get_unfiltered(key).await } else { cluster.get(key).await }
 }
 
@@ -42,7 +39,7 @@ pub(super) struct LiveReader<'a> {
 }
 
 impl<'a> LiveReader<'a> {
-    pub(crate) fn new(cluster: &'a dyn ClusterReader) -> Self {
+    pub fn new(cluster: &'a dyn ClusterReader) -> Self {
         Self { cluster, unread: BTreeMap::new(), unlisted: Vec::new() }
     }
 
@@ -51,7 +48,7 @@ impl<'a> LiveReader<'a> {
     ///
     /// # Errors
     /// If the server asks for a delay.
-    pub(crate) async fn keys(&mut self, kind: &Kind, namespaces: &Namespaces) -> Result<Vec<ObjectKey>, ClusterError> {
+    pub async fn keys(&mut self, kind: &Kind, namespaces: &Namespaces) -> Result<Vec<ObjectKey>, ClusterError> {
         let listed = match (self.cluster.keys(kind, None).await, namespaces) {
             (Err(ClusterError::Forbidden { .. }), Namespaces::Only(names)) => {
                 try_join_all(names.iter().map(|name| self.cluster.keys(kind, Some(name)))).await.map(|all| all.concat())
@@ -69,12 +66,7 @@ impl<'a> LiveReader<'a> {
     }
 
     /// The keys of the objects of `source` of a kind that is [`PARTLY_WATCHED`].
-    pub(crate) async fn hidden_keys(
-        &self,
-        kind: &Kind,
-        source: &SourceName,
-        namespaces: &Namespaces,
-    ) -> Vec<ObjectKey> {
+    pub async fn hidden_keys(&self, kind: &Kind, source: &SourceName, namespaces: &Namespaces) -> Vec<ObjectKey> {
         let (mut keys, label) = (Vec::new(), (SOURCE_LABEL, source.as_str()));
         for namespace in listed_in(namespaces) {
             // A source may allow a kind that it has never used, and that Serin may not list.
@@ -88,7 +80,7 @@ impl<'a> LiveReader<'a> {
     ///
     /// # Errors
     /// If the server asks for a delay.
-    pub(crate) async fn objects(&mut self, keys: &[ObjectKey]) -> Result<Vec<Arc<Object>>, ClusterError> {
+    pub async fn objects(&mut self, keys: &[ObjectKey]) -> Result<Vec<Arc<Object>>, ClusterError> {
         let mut live = Vec::new();
         for key in keys {
             // Each request without an answer takes its whole time limit.
@@ -125,11 +117,7 @@ impl<'a> LiveReader<'a> {
 /// The objects that sources have applied, of the kinds that `rules` name besides the `synced` ones.
 /// The last manifest of such a kind may have been deleted. Errors are no problem of the source,
 /// which may never have used the kind.
-pub(crate) async fn of_unused_kinds(
-    cluster: &dyn ClusterReader,
-    rules: &Rules,
-    synced: &BTreeSet<Kind>,
-) -> Vec<Arc<Object>> {
+pub async fn of_unused_kinds(cluster: &dyn ClusterReader, rules: &Rules, synced: &BTreeSet<Kind>) -> Vec<Arc<Object>> {
     let namespaces = listed_in(&rules.namespaces);
     let mut found = Vec::new();
     for rule in &rules.kinds {

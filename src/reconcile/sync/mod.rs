@@ -1,12 +1,12 @@
 //! Syncs a source: compares its manifests with the cluster, applies what differs, and queues a pass
 //! for each agent that differs.
 
-pub(crate) mod apply_manifest;
+pub mod apply_manifest;
 mod copies;
 mod hand_over;
 mod in_use;
-pub(crate) mod live_reader;
-pub(crate) mod policies;
+pub mod live_reader;
+pub mod policies;
 mod suspended;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -277,12 +277,12 @@ fn fields_of(
 }
 
 /// The kinds that a sync compares: [`SYNCED_KINDS`] and the kinds in git.
-pub(crate) fn synced_kinds(loaded: &LoadedCommit) -> BTreeSet<Kind> {
+pub fn synced_kinds(loaded: &LoadedCommit) -> BTreeSet<Kind> {
     SYNCED_KINDS.iter().cloned().chain(loaded.desired.objects.keys().map(|key| key.kind.clone())).collect()
 }
 
 /// Plans a sync of all objects. `live` are the objects of the [`synced_kinds`], and AgentRollouts.
-pub(crate) fn plan_whole(
+pub fn plan_whole(
     loaded: &LoadedCommit,
     live: &[Arc<Object>],
     source: &SourceName,
@@ -301,7 +301,7 @@ pub(crate) fn plan_whole(
 }
 
 /// A manifest as the cluster gets it. `live` has the AgentRollout of each agent.
-pub(crate) fn cluster_manifest(manifest: Arc<Object>, live: &[Arc<Object>]) -> ClusterManifest {
+pub fn cluster_manifest(manifest: Arc<Object>, live: &[Arc<Object>]) -> ClusterManifest {
     let find = |key: ObjectKey| live.iter().find(|object| object.is_named_by(&key));
     let agent = manifest.agent_key();
     let manifest = match VersionSource::of(&manifest) {
@@ -319,14 +319,14 @@ pub(crate) fn cluster_manifest(manifest: Arc<Object>, live: &[Arc<Object>]) -> C
 }
 
 /// Why nothing is pruned.
-pub(crate) const UNREADABLE: &str = "a file cannot be read and may contain the object";
+pub const UNREADABLE: &str = "a file cannot be read and may contain the object";
 
 fn prune(loaded: &LoadedCommit) -> Prune {
     if loaded.desired.allows_pruning() { Prune::Allowed } else { Prune::Suspended }
 }
 
 /// The kinds whose live objects may have to be pruned, even if git contains none of them any more.
-pub(crate) const SYNCED_KINDS: [Kind; 6] = [
+pub const SYNCED_KINDS: [Kind; 6] = [
     Kind::CONFIG_MAP,
     Kind::PROMPT_PACK,
     Kind::PROVIDER,

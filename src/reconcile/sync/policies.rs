@@ -6,21 +6,16 @@ use crate::policy::{Policies, PolicyFinding, Request, Verdict};
 
 /// The verdict of all policies about a write.
 #[derive(Debug, Default)]
-pub(crate) struct PolicyReview {
+pub struct PolicyReview {
     /// Why the write is refused.
-    pub(crate) denial: Option<String>,
+    pub denial: Option<String>,
     /// Warnings, and policies that only the API server can evaluate.
-    pub(crate) notes: Vec<String>,
+    pub notes: Vec<String>,
 }
 
 impl PolicyReview {
     /// Reviews a write. `object` is what the API server would store, and `old` the live object.
-    pub(crate) async fn of(
-        policies: &Policies,
-        cluster: &dyn ClusterReader,
-        object: &Object,
-        old: Option<&Object>,
-    ) -> Self {
+    pub async fn of(policies: &Policies, cluster: &dyn ClusterReader, object: &Object, old: Option<&Object>) -> Self {
         if policies.is_empty() {
             return Self::default();
         }

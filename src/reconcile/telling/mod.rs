@@ -27,7 +27,7 @@ use crate::rollout::state::untold::{OutcomeReceipt, UntoldOutcome};
 use crate::rollout::status::report::RolloutReport;
 use crate::ui::page::rollout_url;
 
-pub(crate) use recipient::Recipient;
+pub use recipient::Recipient;
 
 /// The name of the git host among the recipients of an outcome. The names of other recipients
 /// cannot contain a space.
@@ -35,10 +35,10 @@ const GIT_HOST: &str = "git host";
 
 /// The state of [`Task::Notify`].
 #[derive(Default)]
-pub(crate) struct Telling {
-    pub(crate) recipients: Vec<Recipient>,
+pub struct Telling {
+    pub recipients: Vec<Recipient>,
     /// The public address of the web page.
-    pub(crate) page_url: Option<Url>,
+    pub page_url: Option<Url>,
     /// The deliveries of outcomes, until the state of their agent has them.
     receipts: Mutex<BTreeMap<AgentKey, BTreeSet<OutcomeReceipt>>>,
     /// The event and the id of the last notification in which each agent has asked for a person.
@@ -46,13 +46,13 @@ pub(crate) struct Telling {
 }
 
 /// What a pass has found about an agent.
-pub(crate) struct AgentNews<'a> {
-    pub(crate) live: &'a Object,
-    pub(crate) report: &'a RolloutReport,
+pub struct AgentNews<'a> {
+    pub live: &'a Object,
+    pub report: &'a RolloutReport,
     /// The reason and the message of a problem that does not end by itself.
-    pub(crate) problem: Option<(String, String)>,
+    pub problem: Option<(String, String)>,
     /// Whether it is the first pass since the start, so that nothing is known to be new.
-    pub(crate) is_first: bool,
+    pub is_first: bool,
 }
 
 impl Telling {

@@ -24,8 +24,8 @@ const MAX_QUEUED: usize = 2_000;
 /// Slack takes about one message a second, and Teams four.
 const CHAT_PACE: SignedDuration = SignedDuration::from_secs(1);
 
-pub(crate) struct Recipient {
-    pub(crate) name: String,
+pub struct Recipient {
+    pub name: String,
     pub(super) filter: NotificationFilter,
     /// The time between two notifications.
     pace: SignedDuration,
@@ -42,13 +42,13 @@ struct Queue {
 }
 
 impl Recipient {
-    pub(crate) fn new(settings: &RecipientSettings) -> Self {
+    pub fn new(settings: &RecipientSettings) -> Self {
         let pace = if settings.kind == RecipientKind::Webhook { SignedDuration::ZERO } else { CHAT_PACE };
         let sender = Arc::new(HttpSender(settings.clone()));
         Self { pace, ..Self::with_sender(&settings.name, settings.filter.clone(), sender) }
     }
 
-    pub(crate) fn with_sender(name: &str, filter: NotificationFilter, sender: Arc<dyn NotificationSender>) -> Self {
+    pub fn with_sender(name: &str, filter: NotificationFilter, sender: Arc<dyn NotificationSender>) -> Self {
         Self { name: name.to_owned(), filter, pace: SignedDuration::ZERO, sender, queue: Mutex::default() }
     }
 
@@ -77,7 +77,7 @@ impl Recipient {
 
 impl Controller {
     /// Sends the next notification of a recipient.
-    pub(crate) async fn notify(&self, leading: &Leading, name: &str) -> Result<NextTasks, PassError> {
+    pub async fn notify(&self, leading: &Leading, name: &str) -> Result<NextTasks, PassError> {
         let Some(recipient) = self.telling.recipients.iter().find(|it| it.name == name) else {
             return Ok(NextTasks::default());
         };

@@ -27,7 +27,7 @@ fn without_credentials() -> String {
 #[test]
 fn an_analysis_waits_for_the_secret_that_its_template_names() {
     let mut test = AgentTest::alone(ANALYSIS);
-    test.metrics.set_values(Box::new(|_| {
+    test.metrics.set_script(Box::new(|_| {
         Ok(MeasuredValue { value: MetricValue::new(0.0).ok_or("not a number")?, warnings: Vec::new() })
     }));
     test.write("prod/quality.yaml", TEMPLATE);
@@ -56,7 +56,7 @@ fn an_edited_template_lets_no_candidate_pass() {
     let tracking = "serin.dev/tracking";
     for owner in [None, Some("nobody:RolloutAnalysis.omnia.altairalabs.ai:prod/quality")] {
         let mut test = AgentTest::new(ANALYSIS);
-        test.metrics.set_values(Box::new(|_| {
+        test.metrics.set_script(Box::new(|_| {
             Ok(MeasuredValue { value: MetricValue::new(5.0).ok_or("not a number")?, warnings: Vec::new() })
         }));
         test.write("prod/quality.yaml", &without_credentials());

@@ -34,7 +34,7 @@ pub(super) fn rollout(
     test.run_for(60);
     let (log, clock, start) = (Log::default(), Arc::clone(&test.clock), test.clock.now());
     let taken = Arc::clone(&log);
-    test.metrics.set_values(Box::new(move |request| {
+    test.metrics.set_script(Box::new(move |request| {
         let (run, metric) = (request.target.run.as_ref().unwrap(), &request.target.metric);
         taken.lock().push((clock.now().duration_since(start).as_secs(), run.step, metric.clone()));
         let value = value(metric, run.taken + 1).and_then(MetricValue::new).ok_or("no data")?;

@@ -40,7 +40,7 @@ impl AgentTest {
         let chart =
             ChartSettings { values_files, skip_kinds, kube_version: "1.33.0".to_owned(), ..ChartSettings::default() };
         options.rules.build = Some(Recipe::Helm(chart));
-        let mut test = Self(Simulation::with_sources("2026-01-01T00:00:00Z".parse().unwrap(), vec![options]));
+        let mut test = Self(Simulation::new("2026-01-01T00:00:00Z".parse().unwrap(), vec![options]));
         test.cluster.set_pod_script(Box::new(|_, template| match template.to_string().contains("bad:") {
             true => PodBehaviour::NeverReady,
             false => PodBehaviour::ReadyAfter(SignedDuration::from_secs(1)),

@@ -41,7 +41,7 @@ fn rollout(provider: &str, steps: &str, rest: &str, means: [f64; 2]) -> Compared
     test.run_for(60);
     let (means, queries) = (Arc::new(Mutex::new(means)), Arc::<Mutex<Vec<String>>>::default());
     let (current, asked) = (Arc::clone(&means), Arc::clone(&queries));
-    test.metrics.set_values(Box::new(move |request| {
+    test.metrics.set_script(Box::new(move |request| {
         if let MeasuredQuantity::Metric { query: MetricQuery::PrometheusShare { total, .. }, .. } = &request.quantity {
             asked.lock().push(total.clone());
         }

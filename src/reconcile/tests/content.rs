@@ -407,7 +407,7 @@ fn generated(directory: &str, options: &str) -> AgentTest {
     let mut source = SourceOptions::unrestricted("main", "prod");
     source.rules.build = Some(Recipe::Kustomize);
     source.status = Some((BranchName::new(STATUS_BRANCH), SignedDuration::from_secs(1)));
-    let mut test = AgentTest(Simulation::with_sources("2026-01-01T00:00:00Z".parse().unwrap(), vec![source]));
+    let mut test = AgentTest(Simulation::new("2026-01-01T00:00:00Z".parse().unwrap(), vec![source]));
     let kustomization = format!(
         "resources: [all.yaml]\nconfigurations: [references.yaml]\nnamespace: prod\n{options}configMapGenerator:\n\
          - {{name: content-1-0-0, namespace: prod, files: [prompt.md]}}\n\

@@ -270,7 +270,7 @@ fn only_a_candidate_without_traffic_may_wait_for_the_end_of_an_outage() {
     test.edit(&agent("", &steps));
     let with_users = Arc::<Mutex<Vec<bool>>>::default();
     let log = Arc::clone(&with_users);
-    test.metrics.set_values(Box::new(move |request| {
+    test.metrics.set_script(Box::new(move |request| {
         if let MeasuredQuantity::Conversations(cases) = &request.quantity {
             log.lock().push(cases.has_users);
         }
@@ -329,7 +329,7 @@ fn a_required_case_that_fails_on_both_waits_for_a_person_also_after_a_restart() 
 fn the_wait_for_a_server_ends_after_the_progress_deadline() {
     let mut test = AgentTest::alone(FIRST);
     test.write("prod/smoke.yaml", &template(&format!("tests: {TESTS}")));
-    test.metrics.set_values(Box::new(|request| {
+    test.metrics.set_script(Box::new(|request| {
         let MeasuredQuantity::Conversations(request) = &request.quantity else { panic!("{request:?}") };
         Err(if request.overdue_before.is_some() { "overdue" } else { "not listening" }.to_owned())
     }));

@@ -127,7 +127,7 @@ impl AgentTest {
 
     fn following(sources: Vec<SourceOptions>, steps: &str) -> Self {
         let start = "2026-01-01T00:00:00Z".parse().unwrap();
-        let mut test = Self(Simulation::with_sources(start, sources));
+        let mut test = Self(Simulation::new(start, sources));
         let packs =
             ["1.0.0", "2.0.0", "3.0.0"].map(|version| (format!("prod/pack-{version}.yaml"), pack("prod", version)));
         let files = packs.into_iter().chain([(AGENT.to_owned(), agent("", steps))]);

@@ -31,10 +31,8 @@ impl AgentTest {
             source.rules.build = Some(Recipe::Kustomize);
             SourceOptions { status: Some((BranchName::new(STATUS_BRANCH), SignedDuration::from_secs(1))), ..source }
         };
-        let mut test = Self(Simulation::with_sources(
-            "2026-01-01T00:00:00Z".parse().unwrap(),
-            overlays.iter().map(source).collect(),
-        ));
+        let mut test =
+            Self(Simulation::new("2026-01-01T00:00:00Z".parse().unwrap(), overlays.iter().map(source).collect()));
         test.cluster.set_pod_script(Box::new(|_, template| match pack_version(template).is_some_and(is_bad) {
             true => PodBehaviour::NeverReady,
             false => PodBehaviour::ReadyAfter(SignedDuration::from_secs(1)),

@@ -160,7 +160,7 @@ fn a_promotion_says_that_statuses_do_not_show_the_failed_answers_of_a2a() {
     }));
     test.write("prod/smoke.yaml", &analysis.to_string());
     let cluster = Arc::clone(&test.cluster);
-    test.metrics.set_values(Box::new(move |request| crate::simulation::passing_value(&cluster, request)));
+    test.metrics.set_script(Box::new(move |request| crate::simulation::passing_value(&cluster, request)));
     test.edit(&agent("2.0.0", STEPS));
     test.run_for(600);
     assert!(last_message(&test).contains("the error rate cannot see failed answers"), "{}", last_message(&test));

@@ -16,7 +16,7 @@ fn running() -> AgentTest {
     let status = Some((BranchName::new(STATUS_BRANCH), SignedDuration::from_secs(1)));
     let mut options = SourceOptions { status, ..SourceOptions::unrestricted("main", "prod") };
     options.rules.preset = Preset::Safe;
-    let mut test = AgentTest(Simulation::with_sources("2026-01-01T00:00:00Z".parse().unwrap(), vec![options]));
+    let mut test = AgentTest(Simulation::new("2026-01-01T00:00:00Z".parse().unwrap(), vec![options]));
     for version in ["1.0.0", "2.0.0"] {
         test.write(&format!("prod/pack-{version}.yaml"), &pack("prod", version));
     }

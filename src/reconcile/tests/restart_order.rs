@@ -65,7 +65,7 @@ fn a_revert_that_was_pushed_during_a_restart_does_not_wait_for_the_first_sync() 
     test.run(&idle).unwrap();
 
     let fetch = Task::Fetch(SourceName::new("main"));
-    let next = test.controller.run_and_plan(&Leading::alone(), &fetch).now_or_never().unwrap().unwrap();
+    let next = test.controller.run(&Leading::alone(), &fetch).now_or_never().unwrap().unwrap();
     assert!(next.now.contains(&reverted));
     assert!(!next.now.contains(&idle));
     test.run(&reverted).unwrap();

@@ -45,7 +45,7 @@ fn the_accounts_of_a_source_are_only_for_agents_in_git() {
     let mut options = SourceOptions::unrestricted("main", "prod");
     options.rules.service_accounts = vec!["privileged".to_owned()];
     let start = "2026-01-01T00:00:00Z".parse().unwrap();
-    let mut test = AgentTest(Simulation::with_sources(start, vec![options]));
+    let mut test = AgentTest(Simulation::new(start, vec![options]));
     test.write("prod/pack.yaml", &pack("prod", "1.0.0"));
     test.write(AGENT, &agent("", STEPS));
     test.fetch();

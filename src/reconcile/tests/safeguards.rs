@@ -37,7 +37,7 @@ impl AgentTest {
     /// The metric has a value while `has_value` says so.
     fn measure_if(&self, has_value: impl Fn() -> bool + Send + 'static) {
         let value = MeasuredValue { value: MetricValue::ZERO, warnings: Vec::new() };
-        self.metrics.set_values(Box::new(move |_| has_value().then(|| value.clone()).ok_or_else(|| "nothing".into())));
+        self.metrics.set_script(Box::new(move |_| has_value().then(|| value.clone()).ok_or_else(|| "nothing".into())));
     }
 }
 
@@ -156,7 +156,7 @@ fn restart_without_git(steps: &str, rest: &str, edit: Value) -> AgentTest {
     let change = |template: &mut Object| json_patch::merge(&mut template.fields_mut()["spec"]["metrics"][0], &edit);
     test.cluster.edit("kubectl", &ObjectKey::new(Kind::ROLLOUT_ANALYSIS, "prod", "errors"), change).unwrap();
     let value = MeasuredValue { value: MetricValue::new(1.0).unwrap(), warnings: Vec::new() };
-    test.metrics.set_values(Box::new(move |_| Ok(value.clone())));
+    test.metrics.set_script(Box::new(move |_| Ok(value.clone())));
     test.run_for(90);
     test
 }

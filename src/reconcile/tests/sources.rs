@@ -109,7 +109,7 @@ fn an_agent_runs_only_as_a_service_account_that_its_own_source_allows() {
         ("", "", None),
     ] {
         let start = "2026-01-01T00:00:00Z".parse().unwrap();
-        let mut test = AgentTest(Simulation::with_sources(start, vec![allowing("a", &["cloud"]), allowing("b", &[])]));
+        let mut test = AgentTest(Simulation::new(start, vec![allowing("a", &["cloud"]), allowing("b", &[])]));
         test.write("a/pack.yaml", &pack("prod", "1.0.0"));
         test.write("b/map.yaml", "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: x, namespace: prod}\n");
         let mut by_hand = Object::from_value(serde_saphyr::from_str(&agent("", STEPS)).unwrap()).unwrap();

@@ -29,7 +29,7 @@ fn rollout(provider: &str, verdict: &str, steps: &str, rest: &str, mean: f64) ->
     test.run_for(60);
     let log = Arc::<Mutex<Vec<String>>>::default();
     let asked = Arc::clone(&log);
-    test.metrics.set_values(Box::new(move |request| {
+    test.metrics.set_script(Box::new(move |request| {
         asked.lock().push(match &request.quantity {
             MeasuredQuantity::Metric { query: MetricQuery::PrometheusShare { total, .. }, .. } => total.clone(),
             MeasuredQuantity::Conversations(conversations) => conversations.draws.unwrap().to_string(),

@@ -67,7 +67,7 @@ fn a_metric_named_frozen_is_no_freeze() {
          provider: {conversation: {tests: [{turns: [{message: hi}]}]}}}]}\n",
     );
     test.metrics
-        .set_values(Box::new(|_| Ok(MeasuredValue { value: MetricValue::new(0.8).unwrap(), warnings: Vec::new() })));
+        .set_script(Box::new(|_| Ok(MeasuredValue { value: MetricValue::new(0.8).unwrap(), warnings: Vec::new() })));
     test.run_for(60);
     test.push_candidate("2.0.0", steps);
     test.run_for(300);

@@ -57,7 +57,7 @@ pub(super) fn empty(change: impl FnOnce(&mut SourceOptions)) -> AgentTest {
     source.rules = Rules { default_namespace: "prod".to_owned(), ..Rules::default() };
     source.status = Some((BranchName::new(STATUS_BRANCH), SignedDuration::from_secs(1)));
     change(&mut source);
-    let test = AgentTest(Simulation::with_sources("2026-01-01T00:00:00Z".parse().unwrap(), vec![source]));
+    let test = AgentTest(Simulation::new("2026-01-01T00:00:00Z".parse().unwrap(), vec![source]));
     test.cluster.set_pod_script(Box::new(|_, template| match template.to_string().contains("bad") {
         true => PodBehaviour::NeverReady,
         false => PodBehaviour::ReadyAfter(SignedDuration::from_secs(1)),

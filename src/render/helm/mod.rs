@@ -20,7 +20,7 @@ use crate::ids::TreePath;
 use crate::manifest::rules::Rules;
 use crate::manifest::{ChartSettings, CheckRule, Diagnostic, Position, is_manifest, kind_name};
 
-pub(crate) const CHART_FILE: &str = "Chart.yaml";
+pub const CHART_FILE: &str = "Chart.yaml";
 
 /// Helm begins each document with this, and the path of its template.
 const SOURCE_COMMENT: &str = "# Source: ";

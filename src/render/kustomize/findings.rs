@@ -15,7 +15,7 @@ use crate::render::output::Build;
 
 impl Build {
     /// Moves a diagnostic about a built file to the document that sets its field. Any other stays.
-    pub(crate) fn locate(&self, diagnostic: Diagnostic) -> Diagnostic {
+    pub fn locate(&self, diagnostic: Diagnostic) -> Diagnostic {
         if let Some(chart) = &self.inputs.chart {
             return chart.locate(self, diagnostic);
         }
@@ -52,7 +52,7 @@ impl Build {
 
     /// Applies `locate` to all diagnostics of a commit. After a failed build, the objects are
     /// unknown, so nothing is pruned.
-    pub(crate) fn explain(&self, desired: &mut Desired) {
+    pub fn explain(&self, desired: &mut Desired) {
         let mut moved = BTreeMap::new();
         for diagnostic in &mut desired.diagnostics {
             let built = std::mem::replace(diagnostic, self.locate(diagnostic.clone()));
@@ -70,7 +70,7 @@ impl Build {
     }
 
     /// The file and the line that declare the object of a built file.
-    pub(crate) fn place_of(&self, file: &TreePath) -> (TreePath, u32) {
+    pub fn place_of(&self, file: &TreePath) -> (TreePath, u32) {
         let found = self.locate(Diagnostic::of_file(file, Position::START, ""));
         (found.file, found.position.line)
     }

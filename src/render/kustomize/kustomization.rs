@@ -12,7 +12,7 @@ use crate::render::inputs::{directory_of, is_below, resolve};
 use crate::spelling::did_you_mean;
 
 /// The names that a kustomization can have.
-pub(crate) const FILE_NAMES: [&str; 3] = ["kustomization.yaml", "kustomization.yml", "Kustomization"];
+pub const FILE_NAMES: [&str; 3] = ["kustomization.yaml", "kustomization.yml", "Kustomization"];
 
 /// The fields that name no file.
 const WITHOUT_PATHS: [&str; 16] = [

@@ -15,7 +15,7 @@ use crate::render::{Overlay, WriteFailure};
 impl Overlay {
     /// As [`NewPackVersion::edit`], for a version that lacks the files in `removed`. The agents in
     /// `as_edit` get it in their spec.
-    pub(crate) fn publish(
+    pub fn publish(
         &self,
         new: &NewPackVersion,
         removed: &BTreeSet<String>,

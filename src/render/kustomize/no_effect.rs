@@ -17,16 +17,16 @@ use crate::render::output::Build;
 const TARGETED: [&str; 2] = ["patches", "patchesJson6902"];
 
 /// A reference that still has the old name of an object that `kustomize` has renamed.
-pub(crate) struct StaleReference {
+pub struct StaleReference {
     /// The built file with the reference.
-    pub(crate) file: TreePath,
-    pub(crate) reference: Reference,
-    pub(crate) hint: String,
+    pub file: TreePath,
+    pub reference: Reference,
+    pub hint: String,
 }
 
 impl Overlay {
     /// The warnings about entries of kustomizations. Takes one build if a patch has a target.
-    pub(crate) fn entries_without_effect(&self) -> Vec<Diagnostic> {
+    pub fn entries_without_effect(&self) -> Vec<Diagnostic> {
         if self.build.failure.is_some() || self.is_chart() {
             return Vec::new();
         }
@@ -66,7 +66,7 @@ impl Overlay {
 
 impl Build {
     /// The references that `kustomize` has not changed with the names of their objects.
-    pub(crate) fn stale_references(&self) -> Vec<StaleReference> {
+    pub fn stale_references(&self) -> Vec<StaleReference> {
         let objects: Vec<(&TreePath, Object)> = self.objects().collect();
         let renamed = |ObjectKey { kind, namespace, name }: &ObjectKey| {
             let is_like = |it: &&Object| it.is_of(kind) && it.namespace() == namespace && it.name().contains(name);

@@ -41,7 +41,7 @@ struct Approach {
 
 impl Overlay {
     /// Writes the new contents of built files. Any other file becomes a resource of the overlay.
-    pub(crate) fn write_to_overlay(&self, edits: &BTreeMap<TreePath, Vec<u8>>) -> Result<Self, WriteFailure> {
+    pub fn write_to_overlay(&self, edits: &BTreeMap<TreePath, Vec<u8>>) -> Result<Self, WriteFailure> {
         let (regenerated, edits) = self.with_generated_content(edits)?;
         let (restored, edits) = regenerated.with_restored(&edits)?;
         edits.iter().try_fold(restored, |overlay, (path, text)| match overlay.build.object(path) {
@@ -276,12 +276,12 @@ impl Overlay {
 /// What the overlay means for the rollouts of the agent in the built file `path`.
 impl Overlay {
     /// Whether it has patches of Serin. Builds nothing.
-    pub(crate) fn has_patches(&self, path: &TreePath) -> bool {
+    pub fn has_patches(&self, path: &TreePath) -> bool {
         !self.patches_at(path).is_empty()
     }
 
     /// The fields in which patches of Serin hide a value of the base. Builds nothing.
-    pub(crate) fn hidden_fields(&self, path: &TreePath) -> Vec<String> {
+    pub fn hidden_fields(&self, path: &TreePath) -> Vec<String> {
         let fields = |(of, patch): (&TreePath, HidingPatch)| {
             let other = self.build.object(of).filter(|_| of != path);
             let place = other.map(|it| format!(" in {} {}", it.kind().kind, it.name())).unwrap_or_default();
@@ -293,7 +293,7 @@ impl Overlay {
 
     /// Removes the patches whose hidden values the base no longer has. Also returns the agent
     /// without these patches. `None`: there are no such patches.
-    pub(crate) fn reveal_base(&self, path: &TreePath) -> Result<Option<(Self, Object)>, WriteFailure> {
+    pub fn reveal_base(&self, path: &TreePath) -> Result<Option<(Self, Object)>, WriteFailure> {
         let (own, mut moved) = (self.patches_at(path), Vec::new());
         let version = self.patches_of_version(&own, path);
         for (of, patch) in own.iter().chain(&version) {

@@ -27,7 +27,7 @@ type Rendering = BTreeMap<TreePath, Arc<[u8]>>;
 type RenderedField = (TreePath, String);
 
 /// The version that the stable pods of each agent have proven.
-pub(crate) type StableVersions = BTreeMap<AgentKey, Version>;
+pub type StableVersions = BTreeMap<AgentKey, Version>;
 
 pub(in crate::render) struct RevertGoal {
     /// Matches the name of a generated object with any hash.

@@ -6,16 +6,16 @@ use crate::ids::TreePath;
 
 /// The versions of a file that a revert compares.
 #[derive(Clone, Copy)]
-pub(crate) struct RevertedTexts<Text> {
+pub struct RevertedTexts<Text> {
     /// Before the failed commit.
-    pub(crate) good: Text,
+    pub good: Text,
     /// After the failed commit.
-    pub(crate) failed: Text,
-    pub(crate) now: Text,
+    pub failed: Text,
+    pub now: Text,
 }
 
 /// What it takes to revert a file.
-pub(crate) enum FileRevert<'a> {
+pub enum FileRevert<'a> {
     /// The file has no later edit to keep, so it gets its good version.
     Restore,
     /// A later edit has to be kept.
@@ -26,7 +26,7 @@ pub(crate) enum FileRevert<'a> {
 
 impl<'a> FileRevert<'a> {
     /// A text is `None` if the file does not exist in that version.
-    pub(crate) fn of(texts: RevertedTexts<Option<&'a [u8]>>) -> Self {
+    pub fn of(texts: RevertedTexts<Option<&'a [u8]>>) -> Self {
         if texts.now == texts.failed || texts.now == texts.good {
             return Self::Restore;
         }
@@ -39,12 +39,12 @@ impl<'a> FileRevert<'a> {
 
 impl RevertedTexts<&[u8]> {
     /// Git's three-way merge. `None`: the edits touch the same or neighbouring lines.
-    pub(crate) fn merge(self) -> Option<Vec<u8>> {
+    pub fn merge(self) -> Option<Vec<u8>> {
         merge_file(self.failed, self.now, self.good)
     }
 
     /// Restores the changed lines, if no version has added a line or changed one of them again.
-    pub(crate) fn merge_by_lines(self) -> Option<Vec<u8>> {
+    pub fn merge_by_lines(self) -> Option<Vec<u8>> {
         let mut merged = lines(self.now);
         let good = lines(self.good);
         let failed = lines(self.failed);
@@ -63,7 +63,7 @@ impl RevertedTexts<&[u8]> {
     }
 
     /// Merges any edits that share no line. The caller has to verify the result.
-    pub(crate) fn merge_neighbours(self, file: &TreePath) -> Option<Vec<u8>> {
+    pub fn merge_neighbours(self, file: &TreePath) -> Option<Vec<u8>> {
         let hunks = [self.good, self.now].map(|text| RevertPart::lines(file, self.failed, text));
         with_separate_lines(self.failed, hunks.concat())
     }

@@ -15,8 +15,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 pub(super) use goal::RevertGoal;
-pub(crate) use goal::StableVersions;
-pub(crate) use merge::{FileRevert, RevertedTexts};
+pub use goal::StableVersions;
+pub use merge::{FileRevert, RevertedTexts};
 use parts::{RevertPart, apply_parts, splits_list};
 
 use super::history::BuiltVersion;

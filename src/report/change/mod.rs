@@ -20,30 +20,30 @@ use crate::api::version::{PACK, PROVIDERS, REGISTRY, VersionField};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::report::RolloutStart;
 
-pub(crate) use words::{WordRun, diff as diff_words};
+pub use words::{WordRun, diff as diff_words};
 
 /// The differences between stable and the candidate.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-pub(crate) struct VersionChange {
-    pub(crate) texts: Vec<ChangedText>,
+pub struct VersionChange {
+    pub texts: Vec<ChangedText>,
     /// The objects that were not found. What depends on them is not compared.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    pub(crate) missing: BTreeSet<String>,
+    pub missing: BTreeSet<String>,
 }
 
 /// A text that differs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(crate) struct ChangedText {
-    pub(crate) part: VersionPart,
+pub struct ChangedText {
+    pub part: VersionPart,
     /// Which text of that part, such as `default` for a prompt.
-    pub(crate) name: String,
-    pub(crate) diff: Vec<WordRun>,
+    pub name: String,
+    pub diff: Vec<WordRun>,
 }
 
 /// What a text belongs to, in the order for people.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum VersionPart {
+pub enum VersionPart {
     Prompt,
     /// Any other field or file of the prompt pack.
     Pack,
@@ -54,14 +54,14 @@ pub(crate) enum VersionPart {
     Image,
 }
 
-pub(crate) type Texts = BTreeMap<(VersionPart, String), String>;
+pub type Texts = BTreeMap<(VersionPart, String), String>;
 
 /// Reads the texts behind one reference of a version. The error is the object that is missing.
 type TextReader = fn(&Lookup<'_>, &Version) -> Result<Texts, String>;
 
 impl VersionChange {
     /// Compares the versions of an agent in `namespace`. Of equal `objects`, the first one counts.
-    pub(crate) fn new(start: &RolloutStart, namespace: &str, objects: &[Arc<Object>]) -> Self {
+    pub fn new(start: &RolloutStart, namespace: &str, objects: &[Arc<Object>]) -> Self {
         let [(stable, old_images), (candidate, new_images)] = start.versions();
         let mut change = Self::default();
         let readers: [(_, TextReader); 3] = [(PACK, pack_texts), (PROVIDERS, model_texts), (REGISTRY, tool_texts)];
@@ -79,7 +79,7 @@ impl VersionChange {
     }
 
     /// Adds the texts that differ.
-    pub(crate) fn add(&mut self, old: &Texts, new: &Texts) {
+    pub fn add(&mut self, old: &Texts, new: &Texts) {
         for key @ (part, name) in old.keys().chain(new.keys()).collect::<BTreeSet<_>>() {
             let [old, new] = [old, new].map(|texts| texts.get(key).map_or("", String::as_str));
             if old != new {
@@ -99,14 +99,14 @@ fn field_of(content: &ContentItem) -> Option<&'static VersionField> {
 }
 
 /// The content of the packs, Providers and ToolRegistries of both versions that `objects` lacks.
-pub(crate) fn missing_content(start: &RolloutStart, namespace: &str, objects: &[Arc<Object>]) -> Vec<ContentItem> {
+pub fn missing_content(start: &RolloutStart, namespace: &str, objects: &[Arc<Object>]) -> Vec<ContentItem> {
     let (lookup, versions) = (Lookup { namespace, objects }, start.versions());
     let all = versions.iter().flat_map(|(version, _)| version.used_content(namespace));
     all.filter(|item| field_of(item).is_some() && lookup.find_content(item).is_err()).cloned().collect()
 }
 
 /// The names of the packs, Providers and ToolRegistries of both versions.
-pub(crate) fn referenced_names(start: &RolloutStart) -> BTreeSet<String> {
+pub fn referenced_names(start: &RolloutStart) -> BTreeSet<String> {
     let names = start.versions().into_iter().flat_map(|(version, _)| {
         let providers = version.provider_refs().into_iter().map(|reference| reference.provider);
         providers.chain([version.pack_ref().name]).chain(version.registry_ref().map(|reference| reference.name))
@@ -115,7 +115,7 @@ pub(crate) fn referenced_names(start: &RolloutStart) -> BTreeSet<String> {
 }
 
 /// The ConfigMaps with the packs of both versions, as far as `objects` has the PromptPacks.
-pub(crate) fn pack_contents(start: &RolloutStart, namespace: &str, objects: &[Arc<Object>]) -> Vec<ObjectKey> {
+pub fn pack_contents(start: &RolloutStart, namespace: &str, objects: &[Arc<Object>]) -> Vec<ObjectKey> {
     let lookup = Lookup { namespace, objects };
     start.versions().iter().filter_map(|(version, _)| lookup.content_of(version)).collect()
 }

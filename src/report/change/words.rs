@@ -13,7 +13,7 @@ const TIME_LIMIT: Duration = Duration::from_secs(1);
 /// Words that follow each other.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum WordRun {
+pub enum WordRun {
     Same(String),
     Removed(String),
     Added(String),
@@ -21,7 +21,7 @@ pub(crate) enum WordRun {
 
 /// Compares two texts. Changed words with only white space between them are one change, so that
 /// the old and the new phrase can each be read.
-pub(crate) fn diff(old: &str, new: &str) -> Vec<WordRun> {
+pub fn diff(old: &str, new: &str) -> Vec<WordRun> {
     let mut runs = Vec::new();
     let [mut same, mut removed, mut added] = [const { String::new() }; 3];
     let (old, new) = (words(old), words(new));

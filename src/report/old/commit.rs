@@ -16,7 +16,7 @@ use crate::rollout::status::details::CommitProgress;
 
 /// Whether the tool of a followed Deployment has deployed a commit.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum CommitDelivery {
+pub enum CommitDelivery {
     Unconfirmed,
     /// It is deployed, and may have made the version.
     Deployed,
@@ -25,7 +25,7 @@ pub(crate) enum CommitDelivery {
 }
 
 /// The result of a `commit` to the `revertPaths` of a followed agent.
-pub(crate) fn result_of_deployment(
+pub fn result_of_deployment(
     later: &LaterState<'_>,
     commit: &CommitSha,
     delivery: CommitDelivery,
@@ -98,14 +98,14 @@ pub(crate) fn result_of_deployment(
 
 impl LaterState<'_> {
     /// Whether stable has left the version of [`Self::first_promotion`], as after `helm rollback`.
-    pub(crate) fn has_moved_on(&self) -> bool {
+    pub fn has_moved_on(&self) -> bool {
         let Some((promoted, status)) = self.first_promotion().zip(self.status.as_ref()) else { return false };
         let stable = status.state.as_ref().and_then(|state| state.last_proven());
         stable.is_some_and(|stable| promoted.rollout.is_of_other_than(&stable.digest(&status.agent.namespace)))
     }
 
     /// Whether the `failure` of a `commit` to `revertPaths`, or its advice, no longer holds.
-    pub(crate) fn outdates(&self, failure: &ChangeResult, commit: &CommitSha) -> bool {
+    pub fn outdates(&self, failure: &ChangeResult, commit: &CommitSha) -> bool {
         if self.repeated_rollouts() > 0 {
             return true;
         }

@@ -16,7 +16,7 @@ use crate::rollout::status::waits_for::WaitsFor;
 
 impl AgentStatus {
     /// Whether a release has just arrived, so that the status still describes the previous one.
-    pub(crate) fn is_settling(&self) -> bool {
+    pub fn is_settling(&self) -> bool {
         self.pending_release().is_some_and(|released| match &self.details.release {
             Some(release) => release.is_settling,
             None => released.message.starts_with(JUST_CHANGED),
@@ -24,7 +24,7 @@ impl AgentStatus {
     }
 
     /// Whether unsuspending may overwrite a manual change.
-    pub(crate) fn may_overwrite_changes(&self) -> bool {
+    pub fn may_overwrite_changes(&self) -> bool {
         match self.details.manual_changes {
             Some(count) => count > 0,
             None => self.suspension().is_none_or(|suspended| suspended.message != OVERWRITES_NOTHING),
@@ -43,7 +43,7 @@ impl AgentStatus {
 
 impl StepView {
     /// The status branch has a step only as text.
-    pub(crate) fn is_analysis(&self) -> bool {
+    pub fn is_analysis(&self) -> bool {
         self.what.starts_with("analysis ")
     }
 }
@@ -65,7 +65,7 @@ pub(in crate::report) fn revert_state(details: &StatusDetails, message: &str) ->
 
 /// Whether a release up to 0.6.0 has written the status of an `agent`, and asks a person for a
 /// revert. An error of git is no such request.
-pub(crate) fn leaves_revert_to_person(agent: &Object) -> bool {
+pub fn leaves_revert_to_person(agent: &Object) -> bool {
     let requests = ["git revert ", "these suspects", "undo the change", "revert the commits", "revert the part"];
     let message = agent.text("/status/rollout/message").unwrap_or_default();
     agent.at("/status/details/release/verdict").is_none() && requests.iter().any(|words| message.contains(words))

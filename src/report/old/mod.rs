@@ -7,10 +7,10 @@
 //! | up to 0.5.0 | all `details` | `messages` |
 //! | up to 0.2.0 | `waitsFor` | `messages` |
 
-pub(crate) mod commit;
+pub mod commit;
 mod messages;
 mod release;
 
-pub(crate) use messages::leaves_revert_to_person;
+pub use messages::leaves_revert_to_person;
 pub(super) use messages::{revert_state, waits_for};
 pub(super) use release::verdict_of_conditions;

@@ -23,21 +23,21 @@ const READY_TIME_AFTER_RESTART: SignedDuration = SignedDuration::from_secs(30);
 
 /// What the release check reads.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct AppWorkloads {
+pub struct AppWorkloads {
     /// The agent's workload, if it runs in place.
-    pub(crate) own: Option<AppWorkload>,
+    pub own: Option<AppWorkload>,
     /// The ConfigMaps of `own` that are part of its version.
-    pub(crate) config_maps: Vec<Arc<Object>>,
-    pub(crate) siblings: Vec<AppWorkload>,
+    pub config_maps: Vec<Arc<Object>>,
+    pub siblings: Vec<AppWorkload>,
     /// The names of the siblings that the same release has applied, or that its commits change.
-    pub(crate) members: BTreeSet<String>,
+    pub members: BTreeSet<String>,
     /// Whether Serin may not list StatefulSets.
-    pub(crate) lacks_stateful_sets: bool,
+    pub lacks_stateful_sets: bool,
 }
 
 impl AppWorkloads {
     /// Whether the sibling with this `name` lacks pods, and is no part of the release.
-    pub(crate) fn has_failing_stranger(&self, name: &str) -> bool {
+    pub fn has_failing_stranger(&self, name: &str) -> bool {
         let lacks_pods = self.siblings.iter().any(|sibling| sibling.name() == name && sibling.counts().lacks_pods());
         lacks_pods && !self.members.contains(name)
     }
@@ -45,15 +45,15 @@ impl AppWorkloads {
 
 /// A Deployment or a StatefulSet.
 #[derive(Clone, Debug)]
-pub(crate) struct AppWorkload {
-    pub(crate) object: Arc<Object>,
+pub struct AppWorkload {
+    pub object: Arc<Object>,
     /// `None`: they were not read.
-    pub(crate) pods: Option<Vec<Arc<Object>>>,
+    pub pods: Option<Vec<Arc<Object>>>,
 }
 
 /// Each text follows the name of the workload.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum UpdateProgress {
+pub enum UpdateProgress {
     Complete,
     NoReplicas,
     /// All pods are ready. The update is complete if they stay ready until this time.
@@ -78,16 +78,16 @@ pub(crate) enum UpdateProgress {
 }
 
 impl AppWorkload {
-    pub(crate) fn name(&self) -> String {
+    pub fn name(&self) -> String {
         workload_name(&self.object)
     }
 
     /// Both kinds report their replicas in the same fields.
-    pub(crate) fn counts(&self) -> Deployment {
+    pub fn counts(&self) -> Deployment {
         Deployment::read(&self.object)
     }
 
-    pub(crate) fn progress(&self, now: Timestamp) -> UpdateProgress {
+    pub fn progress(&self, now: Timestamp) -> UpdateProgress {
         let counts = self.counts();
         if counts.desired == 0 {
             return UpdateProgress::NoReplicas;
@@ -125,12 +125,12 @@ impl AppWorkload {
         }
     }
 
-    pub(crate) fn has_container_older_than(&self, change: Timestamp, now: Timestamp) -> bool {
+    pub fn has_container_older_than(&self, change: Timestamp, now: Timestamp) -> bool {
         self.live_pods(now).iter().any(|pod| started_before(pod, change))
     }
 
     /// A pod is outdated if it has an earlier template, or started before `config_change`.
-    pub(crate) fn ready_pods(&self, config_change: Option<Timestamp>, now: Timestamp) -> ReadyPods {
+    pub fn ready_pods(&self, config_change: Option<Timestamp>, now: Timestamp) -> ReadyPods {
         let pods = self.live_pods(now);
         let revision = self.current_revision(&pods);
         let is_observed = self.counts().is_observed;
@@ -146,7 +146,7 @@ impl AppWorkload {
         ready
     }
 
-    pub(crate) fn rollout_command(&self, verb: &str) -> String {
+    pub fn rollout_command(&self, verb: &str) -> String {
         format!("kubectl -n {} rollout {verb} {}", self.object.namespace(), self.name().to_lowercase())
     }
 
@@ -221,7 +221,7 @@ fn started_before(pod: &Pod<'_>, change: Timestamp) -> bool {
 
 /// Whether a `workload` controls a `pod`. Its selector can also match the pods of Jobs, of workers
 /// and of Serin.
-pub(crate) fn owns_pod(workload: &ObjectKey, pod: &Object) -> bool {
+pub fn owns_pod(workload: &ObjectKey, pod: &Object) -> bool {
     let name = workload.name.as_str();
     let (kind, name) = match pod.label(TEMPLATE_HASH_LABEL) {
         _ if workload.kind == STATEFUL_SET => ("StatefulSet", name.to_owned()),

@@ -15,7 +15,7 @@ use crate::rollout::state::followed::DeployRecord;
 
 /// Where the version of an agent comes from. Either way, the engine finds it in the spec.
 #[derive(Clone, Debug)]
-pub(crate) enum VersionOrigin {
+pub enum VersionOrigin {
     /// From its manifests, whose history `AgentOrigin` describes.
     Git,
     /// From a live Deployment.
@@ -33,7 +33,7 @@ impl VersionOrigin {
 
 /// What this pass has found out about the commits behind a live Deployment.
 #[derive(Clone, Debug, Default)]
-pub(crate) enum DeployUpdate {
+pub enum DeployUpdate {
     /// The record stays.
     #[default]
     Nothing,
@@ -52,7 +52,7 @@ pub(crate) enum DeployUpdate {
 /// Identifies one state of a Deployment and its ConfigMaps. ConfigMaps have no generation, so the
 /// status names this. Other versions of the CLI compute it too: never change it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ReleaseId {
+pub struct ReleaseId {
     /// Stays the same in a restart.
     version: String,
     restart: Option<String>,
@@ -61,7 +61,7 @@ pub(crate) struct ReleaseId {
 }
 
 impl ReleaseId {
-    pub(crate) fn new(deployment: &Object, config_maps: &[Arc<Object>]) -> Self {
+    pub fn new(deployment: &Object, config_maps: &[Arc<Object>]) -> Self {
         let mut template = deployment.spec()["template"].clone();
         let restart = RestartMarkers::of(&template).digest();
         RestartMarkers::remove_from(&mut template);
@@ -73,17 +73,17 @@ impl ReleaseId {
         Self { version, restart, unstamped: hash(&template) }
     }
 
-    pub(crate) fn has_version_of(&self, other: &Self) -> bool {
+    pub fn has_version_of(&self, other: &Self) -> bool {
         self.unstamped == other.unstamped
     }
 
     /// How the message of `Released` ends. The 0.5.0 CLI reads this.
-    pub(crate) fn suffix(&self) -> String {
+    pub fn suffix(&self) -> String {
         format!(" (release {self})")
     }
 
     /// The `text` of the condition `Released`, if it is about this release.
-    pub(crate) fn without_suffix<'a>(&self, text: &'a str) -> Option<&'a str> {
+    pub fn without_suffix<'a>(&self, text: &'a str) -> Option<&'a str> {
         text.strip_suffix(&self.suffix())
     }
 }
@@ -99,17 +99,17 @@ impl fmt::Display for ReleaseId {
 
 /// The live objects of the other tool. Serin never writes to them.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct ToolObjects {
-    pub(crate) deployment: Option<Arc<Object>>,
+pub struct ToolObjects {
+    pub deployment: Option<Arc<Object>>,
     /// What it had at the start of this pass, before its version was read.
-    pub(crate) release: Option<ReleaseId>,
-    pub(crate) service: Option<Arc<Object>>,
+    pub release: Option<ReleaseId>,
+    pub service: Option<Arc<Object>>,
     /// An autoscaler of that Deployment.
-    pub(crate) autoscaler: Option<ObjectKey>,
+    pub autoscaler: Option<ObjectKey>,
     /// The claims that stable pods mount.
-    pub(crate) claims: Vec<Arc<Object>>,
+    pub claims: Vec<Arc<Object>>,
     /// The objects and keys that stable pods need, and that were deleted.
-    pub(crate) lost: BTreeSet<String>,
+    pub lost: BTreeSet<String>,
 }
 
 impl ToolObjects {
@@ -119,27 +119,27 @@ impl ToolObjects {
     }
 
     /// Whether the tool's Deployment exists, and is not being deleted.
-    pub(crate) fn has_deployment(&self) -> bool {
+    pub fn has_deployment(&self) -> bool {
         self.deployment.as_ref().is_some_and(|live| !live.is_terminating())
     }
 
     /// The object from which one of the agent inherits metadata.
-    pub(crate) fn original_of(&self, derived: &Object) -> Option<&Object> {
+    pub fn original_of(&self, derived: &Object) -> Option<&Object> {
         if derived.is_of(&Kind::SERVICE) { self.service.as_deref() } else { self.deployment.as_deref() }
     }
 
     /// Whether the tool's Deployment has pods, and all of them are available.
-    pub(crate) fn has_pods(&self) -> bool {
+    pub fn has_pods(&self) -> bool {
         self.deployment.as_ref().is_some_and(|live| Deployment::read(live).has_all_pods())
     }
 
-    pub(crate) fn tool_name(&self) -> &'static str {
+    pub fn tool_name(&self) -> &'static str {
         let tool = self.deployment.as_deref().and_then(DeployTool::of);
         tool.map_or("your deployment tool", |tool| tool.name())
     }
 
     /// KEDA would wake the tool's Deployment, and two autoscalers of the same pods both stop.
-    pub(crate) fn rival_autoscaler(&self) -> Option<String> {
+    pub fn rival_autoscaler(&self) -> Option<String> {
         let key = self.autoscaler.as_ref()?;
         Some(format!(
             "{key} scales the followed Deployment; remove it, and set `runtime.autoscaling` of the agent instead"

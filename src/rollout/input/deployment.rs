@@ -12,40 +12,40 @@ use crate::rollout::input::pod::time;
 
 /// The fields of a live Deployment that the engine uses.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Deployment {
-    pub(crate) uid: Uid,
+pub struct Deployment {
+    pub uid: Uid,
     /// The version that its pod template runs.
-    pub(crate) digest: Option<Digest>,
+    pub digest: Option<Digest>,
     /// `spec.replicas`.
-    pub(crate) desired: u32,
+    pub desired: u32,
     /// `status.replicas`.
-    pub(crate) pods: u32,
+    pub pods: u32,
     /// `status.availableReplicas`.
-    pub(crate) available: u32,
+    pub available: u32,
     /// `status.readyReplicas`.
-    pub(crate) ready: u32,
+    pub ready: u32,
     /// `status.updatedReplicas`: pods of the newest template.
-    pub(crate) updated: u32,
+    pub updated: u32,
     /// Whether the status is about the newest spec.
-    pub(crate) is_observed: bool,
+    pub is_observed: bool,
     /// Whether Kubernetes reports `ProgressDeadlineExceeded`.
-    pub(crate) has_exceeded_deadline: bool,
+    pub has_exceeded_deadline: bool,
     /// The condition `ReplicaFailure`.
-    pub(crate) refusal: Option<PodRefusal>,
-    pub(crate) is_terminating: bool,
+    pub refusal: Option<PodRefusal>,
+    pub is_terminating: bool,
     /// Whether it stays only until its pods have terminated.
-    pub(crate) is_retired: bool,
+    pub is_retired: bool,
 }
 
 /// The API server refuses the pods of a Deployment, for example because of a quota.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct PodRefusal {
-    pub(crate) why: String,
-    pub(crate) since: Timestamp,
+pub struct PodRefusal {
+    pub why: String,
+    pub since: Timestamp,
 }
 
 impl Deployment {
-    pub(crate) fn read(object: &Arc<Object>) -> Self {
+    pub fn read(object: &Arc<Object>) -> Self {
         // The API allows an `int32`, so sums do not overflow.
         let pods =
             |pointer| object.integer(pointer).and_then(|n| i32::try_from(n).ok()).and_then(|n| u32::try_from(n).ok());
@@ -73,29 +73,29 @@ impl Deployment {
     }
 
     /// Whether a quota has no room for its pods.
-    pub(crate) fn is_over_quota(&self) -> bool {
+    pub fn is_over_quota(&self) -> bool {
         self.refusal.as_ref().is_some_and(|refusal| refusal.why.contains("exceeded quota"))
     }
 
     /// Whether an admission policy seems to refuse its pods for their `imagePullPolicy`.
-    pub(crate) fn has_refused_pull_policy(&self) -> bool {
+    pub fn has_refused_pull_policy(&self) -> bool {
         let mentions_pull = |refusal: &PodRefusal| refusal.why.to_lowercase().contains("pull");
         !self.is_over_quota() && self.refusal.as_ref().is_some_and(mentions_pull)
     }
 
     /// Whether it waits for pods of its newest template.
-    pub(crate) fn lacks_pods(&self) -> bool {
+    pub fn lacks_pods(&self) -> bool {
         self.available < self.desired || self.updated < self.desired || self.available < self.pods
     }
 
     /// Whether it has pods, and all of them are available.
-    pub(crate) fn has_all_pods(&self) -> bool {
+    pub fn has_all_pods(&self) -> bool {
         self.desired > 0 && self.is_observed && !self.lacks_pods()
     }
 
     /// How many available pods run `digest` for certain. During a rolling update, each pod of an
     /// old template may be an available one.
-    pub(crate) fn available_of(&self, digest: &Digest) -> u32 {
+    pub fn available_of(&self, digest: &Digest) -> u32 {
         if self.digest.as_ref() != Some(digest) || !self.is_observed {
             return 0;
         }
@@ -103,12 +103,12 @@ impl Deployment {
     }
 
     /// How many pods have an earlier template.
-    pub(crate) fn old_pods(&self) -> u32 {
+    pub fn old_pods(&self) -> u32 {
         self.pods.saturating_sub(self.updated)
     }
 
     /// Whether it has exactly the desired pods, all of them available and running `digest`.
-    pub(crate) fn is_complete(&self, digest: &Digest) -> bool {
+    pub fn is_complete(&self, digest: &Digest) -> bool {
         self.digest.as_ref() == Some(digest)
             && self.is_observed
             && self.updated == self.desired
@@ -119,13 +119,13 @@ impl Deployment {
 
 /// The Deployments of stable and of the candidate in `live`, if `agent` owns them. A retired one
 /// counts as deleted once all its pods are terminating.
-pub(crate) fn own_deployments(agent: &Object, live: &[Arc<Object>]) -> [Option<Deployment>; 2] {
+pub fn own_deployments(agent: &Object, live: &[Arc<Object>]) -> [Option<Deployment>; 2] {
     let is_in_use = |deployment: &Deployment| !deployment.is_retired || !deployment.is_observed || deployment.pods > 0;
     deployment_keys(agent).map(|key| own(agent, live, &key).map(Deployment::read).filter(is_in_use))
 }
 
 /// The canary Deployment of an `agent`, even if it is retired.
-pub(crate) fn own_canary<'a>(agent: &Object, live: &'a [Arc<Object>]) -> Option<&'a Arc<Object>> {
+pub fn own_canary<'a>(agent: &Object, live: &'a [Arc<Object>]) -> Option<&'a Arc<Object>> {
     let [_, key] = deployment_keys(agent);
     own(agent, live, &key)
 }
@@ -139,7 +139,7 @@ fn own<'a>(agent: &Object, live: &'a [Arc<Object>], key: &ObjectKey) -> Option<&
 ///
 /// `promoted` is the number of available stable pods that run this version. `routed` is the share
 /// that routes give to the candidate. Without routes, all pods get the same share.
-pub(crate) fn delivered_weight(
+pub fn delivered_weight(
     stable: Option<&Deployment>,
     candidate: Option<&Deployment>,
     promoted: u32,

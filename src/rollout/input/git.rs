@@ -22,7 +22,7 @@ pub enum AgentOrigin {
 impl AgentOrigin {
     /// Returns `commit` if the fetched branch contains it. Otherwise, for example after a force
     /// push, returns the synced commit.
-    pub(crate) fn on_branch(&self, commit: CommitSha) -> CommitSha {
+    pub fn on_branch(&self, commit: CommitSha) -> CommitSha {
         match self {
             Self::Git(GitView { synced: Some(synced), ancestors, .. }) if !ancestors.contains(&commit) => {
                 synced.clone()
@@ -40,17 +40,17 @@ impl AgentOrigin {
     }
 
     /// Whether Serin cannot push to the repository.
-    pub(crate) fn is_read_only(&self) -> bool {
+    pub fn is_read_only(&self) -> bool {
         matches!(self, Self::Git(GitView { decision: DecisionProgress::ReadOnly | DecisionProgress::Elsewhere, .. }))
     }
 
     /// Whether Serin pushes the decision about `rollout`, and knows of no obstacle.
-    pub(crate) fn will_push(&self, rollout: Option<&RolloutId>) -> bool {
+    pub fn will_push(&self, rollout: Option<&RolloutId>) -> bool {
         matches!(self, Self::Git(git) if !self.is_read_only() && git.decision.obstacle(rollout).is_none())
     }
 
     /// Whether the promotion or rollback of a rollout does not reach git until a person acts.
-    pub(crate) fn has_blocked_decision(&self) -> bool {
+    pub fn has_blocked_decision(&self) -> bool {
         matches!(self, Self::Git(GitView { decision: DecisionProgress::Blocked { rollout: Some(_), .. }, .. }))
     }
 }
@@ -206,7 +206,7 @@ pub struct Veto {
 
 /// Whether people can still stop a rollout with a push.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum GitReach {
+pub enum GitReach {
     /// A fetch has just succeeded, or the agent follows no branch.
     #[default]
     Answers,
@@ -218,7 +218,7 @@ pub(crate) enum GitReach {
 
 /// Where the failed version of a followed Deployment comes from, by the last attempt to revert it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) enum FailureSource {
+pub enum FailureSource {
     #[default]
     Unknown,
     /// These commits have made it, or are suspected.

@@ -38,13 +38,13 @@ pub struct MeasurementTarget {
 
 impl MeasurementTarget {
     /// The measurement of stable that this one is compared with.
-    pub(crate) fn of_stable(&self) -> Self {
+    pub fn of_stable(&self) -> Self {
         Self { metric: SideRecord::Stable.name(&self.metric), ..self.clone() }
     }
 
     /// Whether a request for `other` replaces one for this target. The analyses in the background
     /// run beside each other and beside the steps, and their metrics can have the same names.
-    pub(crate) fn is_replaced_by(&self, other: &Self) -> bool {
+    pub fn is_replaced_by(&self, other: &Self) -> bool {
         fn in_background(target: &MeasurementTarget) -> Option<&TemplateVersion> {
             target
                 .run
@@ -71,25 +71,25 @@ pub struct AnalysisRun {
 
 /// A measurement that is due.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct MeasurementRequest {
+pub struct MeasurementRequest {
     /// Identifies the measurement.
-    pub(crate) target: MeasurementTarget,
+    pub target: MeasurementTarget,
     /// If this request is a retry, the time of the attempt that had no value.
-    pub(crate) repeats: Option<Timestamp>,
+    pub repeats: Option<Timestamp>,
     /// What to measure.
-    pub(crate) quantity: MeasuredQuantity,
+    pub quantity: MeasuredQuantity,
 }
 
 /// A measurement that will be due, if nothing changes before.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct UpcomingMeasurement {
-    pub(crate) due: Timestamp,
-    pub(crate) request: MeasurementRequest,
+pub struct UpcomingMeasurement {
+    pub due: Timestamp,
+    pub request: MeasurementRequest,
 }
 
 /// What a measurement is about.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum MeasuredQuantity {
+pub enum MeasuredQuantity {
     /// A metric of a template.
     Metric {
         /// Where the value comes from, with all arguments replaced.
@@ -106,50 +106,50 @@ pub(crate) enum MeasuredQuantity {
 /// The conversations of one measurement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConversationRequest {
-    pub(crate) agent: AgentKey,
-    pub(crate) purpose: ConversationPurpose,
+    pub agent: AgentKey,
+    pub purpose: ConversationPurpose,
     /// The case that a question to stable is about.
-    pub(crate) suspect: Option<SuspectCase>,
-    pub(crate) query: ConversationQuery,
-    pub(crate) protocol: ChatProtocol,
+    pub suspect: Option<SuspectCase>,
+    pub query: ConversationQuery,
+    pub protocol: ChatProtocol,
     /// The names of the agent's Service, for an app that checks the `Host` header.
-    pub(crate) service_hosts: Vec<String>,
+    pub service_hosts: Vec<String>,
     /// The workload whose pods are tested in place.
-    pub(crate) tested_workload: Option<ObjectKey>,
+    pub tested_workload: Option<ObjectKey>,
     /// The ConfigMap with the tests.
-    pub(crate) config_map: Option<Arc<Object>>,
+    pub config_map: Option<Arc<Object>>,
     /// The Provider of the judge.
-    pub(crate) judge: Option<Arc<Object>>,
+    pub judge: Option<Arc<Object>>,
     /// With `pairwise.includePrompt`, the prompt that stable runs, if Serin finds it.
-    pub(crate) stable_prompt: Option<String>,
+    pub stable_prompt: Option<String>,
     /// What the share of passing cases has to meet. `None`: no case runs.
-    pub(crate) condition: Option<SuccessCondition>,
+    pub condition: Option<SuccessCondition>,
     /// What a person has accepted. The assertions of a required case still apply.
-    pub(crate) waived: WaivedTests,
+    pub waived: WaivedTests,
     /// In place, what the last good release has responded.
-    pub(crate) remembered: Option<RememberedResponses>,
+    pub remembered: Option<RememberedResponses>,
     /// For a version that runs alone, the IDs of the cases that the last good release has failed.
-    pub(crate) known_failures: Option<BTreeSet<String>>,
+    pub known_failures: Option<BTreeSet<String>>,
     /// How many cases to draw at random. `None`: each case runs once.
-    pub(crate) draws: Option<u32>,
+    pub draws: Option<u32>,
     /// With `confirm`, one measurement ignores `draws`, and draws cases until this rule decides.
-    pub(crate) verdict: Option<VerdictRule>,
+    pub verdict: Option<VerdictRule>,
     /// A pod that was created before this time has had the progress deadline to accept connections.
     /// `None`: the measurement has not waited that long.
-    pub(crate) overdue_before: Option<Timestamp>,
+    pub overdue_before: Option<Timestamp>,
     /// Whether each case also goes to stable.
-    pub(crate) is_paired: bool,
+    pub is_paired: bool,
     /// Whether the measurement has a result even if stable answers no case.
-    pub(crate) is_stable_optional: bool,
+    pub is_stable_optional: bool,
     /// Whether the candidate gets traffic, so that its rejection must not wait.
-    pub(crate) has_users: bool,
+    pub has_users: bool,
     /// The prices of the candidate and of stable, or why `cost` cannot be graded.
-    pub(crate) prices: [Result<Pricing, String>; 2],
+    pub prices: [Result<Pricing, String>; 2],
 }
 
 /// What conversations are to find out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ConversationPurpose {
+pub enum ConversationPurpose {
     /// Whether the candidate passes the cases.
     Candidate,
     /// Whether stable passes them, without a version to compare it with.
@@ -168,7 +168,7 @@ pub(crate) enum ConversationPurpose {
 
 /// The result of a question to stable.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum StableReply {
+pub enum StableReply {
     Answered,
     /// It has given no answer, for this reason.
     Missed(String),
@@ -182,11 +182,11 @@ pub(crate) enum StableReply {
 
 impl ConversationRequest {
     /// Whether earlier results take the place of a second version.
-    pub(crate) fn runs_alone(&self) -> bool {
+    pub fn runs_alone(&self) -> bool {
         matches!(self.purpose, ConversationPurpose::InPlace | ConversationPurpose::ReleaseCheck)
     }
 
-    pub(crate) fn pricing(&self, side: AgentSide) -> Result<Pricing, String> {
+    pub fn pricing(&self, side: AgentSide) -> Result<Pricing, String> {
         self.prices[usize::from(side == AgentSide::Stable)].clone()
     }
 }
@@ -206,7 +206,7 @@ pub struct Measurement {
 
 impl Measurement {
     /// `None`: it has a value.
-    pub(crate) fn error(&self) -> Option<MeasurementError> {
+    pub fn error(&self) -> Option<MeasurementError> {
         self.result.is_err().then(|| self.details.error.unwrap_or(MeasurementError::Unavailable))
     }
 }
@@ -216,38 +216,38 @@ impl Measurement {
 pub struct MeasuredDetails {
     /// The samples for a `verdict`. Conversations report only their new samples, and other
     /// providers all samples so far.
-    pub(crate) samples: Option<Samples>,
-    pub(crate) cases: Option<TestedCases>,
+    pub samples: Option<Samples>,
+    pub cases: Option<TestedCases>,
     /// The results of the cases with `required`, if one was held.
-    pub(crate) required: Option<TestedCases>,
+    pub required: Option<TestedCases>,
     /// The results of both versions, if each case has gone to both.
-    pub(crate) pairs: Option<PairCounts>,
-    pub(crate) pairwise: Option<PairwiseResult>,
+    pub pairs: Option<PairCounts>,
+    pub pairwise: Option<PairwiseResult>,
     /// The cases with a miss, the worst first.
-    pub(crate) transcripts: Vec<CaseTranscript>,
-    pub(crate) stable_reply: Option<StableReply>,
+    pub transcripts: Vec<CaseTranscript>,
+    pub stable_reply: Option<StableReply>,
     /// Whether stable, tested alone, has given only server errors in some case.
-    pub(crate) has_unanswered_case: bool,
+    pub has_unanswered_case: bool,
     /// The IDs of the cases that the version has not passed, or that a person has waived.
-    pub(crate) failing_cases: BTreeSet<String>,
+    pub failing_cases: BTreeSet<String>,
     /// In place, what the version has responded.
-    pub(crate) responses: RememberedResponses,
-    pub(crate) suspect: Option<SuspectCase>,
+    pub responses: RememberedResponses,
+    pub suspect: Option<SuspectCase>,
     /// The sessions of both versions that `arenaEval` has found since the start of the rollout.
-    pub(crate) sessions: Vec<ScoredSession>,
+    pub sessions: Vec<ScoredSession>,
     /// Why there is no value. Read it with [`Measurement::error`].
-    pub(crate) error: Option<MeasurementError>,
+    pub error: Option<MeasurementError>,
     /// How long to wait after an attempt without a value, as by `Retry-After`.
-    pub(crate) retry_after: Option<Duration>,
+    pub retry_after: Option<Duration>,
 }
 
 /// A session with the mean of its scores.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct ScoredSession {
-    pub(crate) side: AgentSide,
+pub struct ScoredSession {
+    pub side: AgentSide,
     /// The time of its first score.
-    pub(crate) at: Timestamp,
-    pub(crate) score: MetricValue,
+    pub at: Timestamp,
+    pub score: MetricValue,
 }
 
 /// The value of a metric at one time.

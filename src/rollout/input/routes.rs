@@ -11,45 +11,45 @@ use crate::workload::AgentSide;
 
 /// The live routes of an agent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct LiveRoutes {
+pub struct LiveRoutes {
     /// The candidate's share. `None`: the traffic is spread evenly over all pods.
-    pub(crate) weight: Option<Weight>,
+    pub weight: Option<Weight>,
     /// Their rules for headers.
-    pub(crate) added: AddedRules,
+    pub added: AddedRules,
     /// Whether the proxies have accepted the routes. `true` if the proxies do not report that.
-    pub(crate) is_accepted: bool,
+    pub is_accepted: bool,
 }
 
 impl LiveRoutes {
     /// Routes with this weight and nothing else.
-    pub(crate) fn with(weight: Option<Weight>) -> Self {
+    pub fn with(weight: Option<Weight>) -> Self {
         Self { weight, added: AddedRules::default(), is_accepted: true }
     }
 
     /// The share that is delivered for certain.
-    pub(crate) fn delivered(self) -> Option<Weight> {
+    pub fn delivered(self) -> Option<Weight> {
         if self.is_accepted { self.weight } else { Some(Weight::ZERO) }
     }
 }
 
 /// How the traffic differs from what the spec says.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct RoutingFindings {
+pub struct RoutingFindings {
     /// What needs a person.
-    pub(crate) problem: Option<String>,
+    pub problem: Option<String>,
     /// Why some users do not get the weight, although their requests succeed.
-    pub(crate) bypasses: Vec<String>,
+    pub bypasses: Vec<String>,
     /// What does not change the weight, or could not be checked.
-    pub(crate) warnings: Vec<String>,
+    pub warnings: Vec<String>,
 }
 
 /// Whether the Service of `agent`, which is among `live`, keeps all users from the candidate.
-pub(crate) fn hides_candidate(agent: &Object, live: &[Arc<Object>]) -> bool {
+pub fn hides_candidate(agent: &Object, live: &[Arc<Object>]) -> bool {
     narrowed_service(agent, live).is_some_and(|service| service.annotation(BESIDE_GATEWAY_ANNOTATION).is_none())
 }
 
 /// The Service of `agent`, if it selects only stable.
-pub(crate) fn narrowed_service<'a>(agent: &Object, live: &'a [Arc<Object>]) -> Option<&'a Arc<Object>> {
+pub fn narrowed_service<'a>(agent: &Object, live: &'a [Arc<Object>]) -> Option<&'a Arc<Object>> {
     let key = ObjectKey::new(Kind::SERVICE, agent.namespace(), service_name(agent));
     let service = live.iter().find(|object| object.is_named_by(&key));
     let service = service.filter(|service| agent.uid().is_some_and(|uid| service.is_controlled_by(&uid)));
@@ -57,6 +57,6 @@ pub(crate) fn narrowed_service<'a>(agent: &Object, live: &'a [Arc<Object>]) -> O
 }
 
 /// The routes that decide what users get. A hidden candidate gets nothing, whatever they say.
-pub(crate) fn reaching_users(routes: Option<LiveRoutes>, is_hidden: bool) -> Option<LiveRoutes> {
+pub fn reaching_users(routes: Option<LiveRoutes>, is_hidden: bool) -> Option<LiveRoutes> {
     if is_hidden { Some(LiveRoutes::with(Some(Weight::ZERO))) } else { routes }
 }

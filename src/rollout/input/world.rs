@@ -23,156 +23,156 @@ use crate::workload::WorkloadSettings;
 
 /// One agent, the objects that it refers to, and the objects that it runs as.
 #[derive(Clone, Debug)]
-pub(crate) struct World {
+pub struct World {
     /// The live AgentRuntime.
-    pub(crate) agent: Arc<Object>,
+    pub agent: Arc<Object>,
     /// Where its spec comes from.
-    pub(crate) origin: AgentOrigin,
+    pub origin: AgentOrigin,
     /// What its overlay means for it, if its source is built.
-    pub(crate) overlay: OverlayView,
+    pub overlay: OverlayView,
     /// Images and other settings of the workloads.
-    pub(crate) settings: Arc<WorkloadSettings>,
+    pub settings: Arc<WorkloadSettings>,
     /// The live objects with the names that the agent needs, whoever owns them. The AgentRollout is
     /// one of them.
-    pub(crate) live: Vec<Arc<Object>>,
+    pub live: Vec<Arc<Object>>,
     /// The pods of both versions. `None` if no decision needs them, or if Serin may not read them.
-    pub(crate) pods: Option<Vec<Arc<Object>>>,
+    pub pods: Option<Vec<Arc<Object>>>,
     /// Whether the Deployments in `live` and the `pods` are up to date.
-    pub(crate) deployments_are_current: bool,
+    pub deployments_are_current: bool,
     /// The state from the status branch, for an agent whose AgentRollout has no readable state.
-    pub(crate) remembered: RolloutState,
-    pub(crate) references: References,
-    pub(crate) blockers: Blockers,
-    pub(crate) analysis: AnalysisInputs,
-    pub(crate) server: ServerLimits,
-    pub(crate) telling: ForPeople,
-    pub(crate) routers: RouterInputs,
-    pub(crate) version_origin: VersionOrigin,
+    pub remembered: RolloutState,
+    pub references: References,
+    pub blockers: Blockers,
+    pub analysis: AnalysisInputs,
+    pub server: ServerLimits,
+    pub telling: ForPeople,
+    pub routers: RouterInputs,
+    pub version_origin: VersionOrigin,
     /// The objects around the pods, if another tool owns them. Otherwise they are in `live`.
-    pub(crate) other_tool: Option<ToolObjects>,
+    pub other_tool: Option<ToolObjects>,
     /// `None`: the agent does not check its releases, or the workloads cannot be read.
-    pub(crate) app: Option<AppWorkloads>,
+    pub app: Option<AppWorkloads>,
     /// Why they cannot be read. That holds only the release check.
-    pub(crate) app_error: Option<String>,
+    pub app_error: Option<String>,
 }
 
 /// What the versions of an agent refer to. `input/version.rs` and `writes` read it.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct References {
+pub struct References {
     /// The PromptPacks in its namespace.
-    pub(crate) packs: Vec<Arc<Object>>,
+    pub packs: Vec<Arc<Object>>,
     /// The ConfigMaps with the packs of the stable version and of the versions that may start.
-    pub(crate) pack_contents: Vec<Arc<Object>>,
+    pub pack_contents: Vec<Arc<Object>>,
     /// The names of those PromptPacks that were deleted in git. They stay in the cluster as long as
     /// an agent uses them. `None`: a source of these PromptPacks is not loaded yet.
-    pub(crate) deleted_packs: Option<BTreeSet<String>>,
+    pub deleted_packs: Option<BTreeSet<String>>,
     /// The Providers that the spec or the candidate refers to. `None` if the CRD is not installed.
-    pub(crate) providers: Option<Vec<Arc<Object>>>,
+    pub providers: Option<Vec<Arc<Object>>>,
     /// The digests of the credentials of these Providers, by Secret. Secrets that Serin cannot read
     /// are missing.
-    pub(crate) credentials: BTreeMap<ObjectKey, Digest>,
+    pub credentials: BTreeMap<ObjectKey, Digest>,
     /// The other agents that the agent calls.
-    pub(crate) peers: Vec<Arc<Object>>,
+    pub peers: Vec<Arc<Object>>,
     /// The ToolRegistries that the spec or the candidate refers to. `None` if the CRD is not
     /// installed.
-    pub(crate) tool_registries: Option<Vec<Arc<Object>>>,
+    pub tool_registries: Option<Vec<Arc<Object>>>,
     /// The signing keys of the OIDC issuer that the agent accepts. `None` without one, or if they
     /// are not known yet.
-    pub(crate) signing_keys: Option<SigningKeysResult>,
+    pub signing_keys: Option<SigningKeysResult>,
     /// The eval worker that the service group of the agent needs and does not have, or why none can
     /// run.
-    pub(crate) missing_eval_worker: Option<Result<Object, String>>,
+    pub missing_eval_worker: Option<Result<Object, String>>,
 }
 
 /// What can hold or stop a rollout, besides its own pods and metrics. The rules for its start and
 /// its phases read it.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Blockers {
+pub struct Blockers {
     /// What is known of the agent that `rollout.after` names.
-    pub(crate) earlier_stage: EarlierStage,
+    pub earlier_stage: EarlierStage,
     /// What can hold its rollouts.
-    pub(crate) freezes: Vec<Freeze>,
+    pub freezes: Vec<Freeze>,
     /// The rollouts that people have stopped with a pull request.
-    pub(crate) vetoes: Vec<Veto>,
+    pub vetoes: Vec<Veto>,
     /// Why Serin cannot read all commits since the last step. The unread ones could contain the
     /// promotion and its revert.
-    pub(crate) history_gap: Option<String>,
-    pub(crate) git: GitReach,
+    pub history_gap: Option<String>,
+    pub git: GitReach,
     /// The rollout whose revert Serin has just left to a person.
-    pub(crate) left_revert: Option<RolloutId>,
+    pub left_revert: Option<RolloutId>,
     /// Whether the status is from 0.6.0 or earlier, and asks a person for a revert.
-    pub(crate) has_old_left_revert: bool,
+    pub has_old_left_revert: bool,
 }
 
 /// What the rules for analyses read.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct AnalysisInputs {
+pub struct AnalysisInputs {
     /// The RolloutAnalysis templates that the steps refer to, by name. An error says why a template
     /// cannot be used now. `None` if the CRD is not installed.
-    pub(crate) templates: Option<BTreeMap<String, Result<Arc<Object>, String>>>,
+    pub templates: Option<BTreeMap<String, Result<Arc<Object>, String>>>,
     /// The ConfigMaps and Providers that the test conversations of a candidate name, if they exist.
     /// An error says why one cannot be used now.
-    pub(crate) test_inputs: BTreeMap<ObjectKey, Result<Arc<Object>, String>>,
+    pub test_inputs: BTreeMap<ObjectKey, Result<Arc<Object>, String>>,
     /// Whether one of these errors may end with the first fetch of a source, which is in progress.
-    pub(crate) awaits_source: bool,
+    pub awaits_source: bool,
     /// The last measurement of each metric, as far as a step has requested it.
-    pub(crate) measurements: Vec<Measurement>,
+    pub measurements: Vec<Measurement>,
 }
 
 /// What the API server does not have or does not accept. `writes` reads it.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct ServerLimits {
+pub struct ServerLimits {
     /// The optional kinds whose CRD is not installed. A kind of a router also counts as missing if
     /// Serin may not read it.
-    pub(crate) missing_kinds: BTreeSet<Kind>,
+    pub missing_kinds: BTreeSet<Kind>,
     /// The objects that the API server refused to create or update.
-    pub(crate) refused_applies: BTreeMap<ObjectKey, WriteRefusal>,
+    pub refused_applies: BTreeMap<ObjectKey, WriteRefusal>,
     /// The objects that the API server refused to delete.
-    pub(crate) refused_deletes: BTreeMap<ObjectKey, WriteRefusal>,
+    pub refused_deletes: BTreeMap<ObjectKey, WriteRefusal>,
     /// The fields of the agent's status that the installed CRD does not have, such as
     /// `status.rollout.analysis`.
-    pub(crate) unknown_fields: BTreeSet<String>,
+    pub unknown_fields: BTreeSet<String>,
 }
 
 /// Inputs for messages only. No step depends on them.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct ForPeople {
+pub struct ForPeople {
     /// Whether the decision cannot be written to the files in git. A command that edits them would
     /// fail too, so the status does not suggest one.
-    pub(crate) is_unwritable: bool,
-    pub(crate) failure_source: FailureSource,
+    pub is_unwritable: bool,
+    pub failure_source: FailureSource,
     /// The error of a read or write for the agent that has been failing for a minute.
-    pub(crate) failure: Option<String>,
+    pub failure: Option<String>,
     /// The last manual change that Serin has undone.
-    pub(crate) drift: Option<String>,
+    pub drift: Option<String>,
     /// The manual changes of other objects that stay only while the agent is suspended.
-    pub(crate) spared: Vec<String>,
+    pub spared: Vec<String>,
     /// The completed steps, one line each, for the commit message.
-    pub(crate) step_log: Vec<String>,
+    pub step_log: Vec<String>,
     /// The commit behind the candidate, in the pass that finds it.
-    pub(crate) commit: Option<ReleaseCommit>,
+    pub commit: Option<ReleaseCommit>,
     /// The warnings about the objects around its Deployment.
-    pub(crate) neighbours: NeighbourFindings,
+    pub neighbours: NeighbourFindings,
     /// Who has to learn how its rollouts end.
-    pub(crate) audience: Audience,
+    pub audience: Audience,
 }
 
 /// What the routers have asked for.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct RouterInputs {
+pub struct RouterInputs {
     /// The routes and other objects of the user that the agent refers to for its traffic.
-    pub(crate) user_objects: Vec<Arc<Object>>,
+    pub user_objects: Vec<Arc<Object>>,
     /// The results of their lookups.
-    pub(crate) found: Vec<Arc<Object>>,
+    pub found: Vec<Arc<Object>>,
     /// The objects around the routes.
-    pub(crate) related: Neighbours,
+    pub related: Neighbours,
     /// Whether Serin watches only some namespaces.
-    pub(crate) misses_namespaces: bool,
+    pub misses_namespaces: bool,
 }
 
 impl World {
     /// An agent in a cluster with all CRDs and no other objects.
-    pub(crate) fn new(agent: Arc<Object>, origin: AgentOrigin, settings: Arc<WorkloadSettings>) -> Self {
+    pub fn new(agent: Arc<Object>, origin: AgentOrigin, settings: Arc<WorkloadSettings>) -> Self {
         Self {
             version_origin: VersionOrigin::of(&agent),
             other_tool: ToolObjects::empty_for(&agent),
@@ -201,22 +201,22 @@ impl World {
     }
 
     /// Whether the cluster has an optional kind.
-    pub(crate) fn serves(&self, kind: &Kind) -> bool {
+    pub fn serves(&self, kind: &Kind) -> bool {
         !self.server.missing_kinds.contains(kind)
     }
 
     /// The objects of a kind that the lookups of the routers have found.
-    pub(crate) fn found(&self, kind: Kind) -> impl Iterator<Item = &Arc<Object>> {
+    pub fn found(&self, kind: Kind) -> impl Iterator<Item = &Arc<Object>> {
         self.routers.found.iter().filter(move |object| object.is_of(&kind))
     }
 
     /// The live object with this kind and name in the agent's namespace.
-    pub(crate) fn live(&self, kind: &Kind, name: &str) -> Option<&Arc<Object>> {
+    pub fn live(&self, kind: &Kind, name: &str) -> Option<&Arc<Object>> {
         self.live.iter().find(|object| object.is_of(kind) && object.name() == name)
     }
 
     /// The live Service of the agent, whoever owns it.
-    pub(crate) fn service(&self) -> Option<&Arc<Object>> {
+    pub fn service(&self) -> Option<&Arc<Object>> {
         match &self.other_tool {
             Some(objects) => objects.service.as_ref(),
             None => self.live(&Kind::SERVICE, service_name(&self.agent)),
@@ -224,17 +224,17 @@ impl World {
     }
 
     /// The live object with this key.
-    pub(crate) fn live_at(&self, key: &ObjectKey) -> Option<&Arc<Object>> {
+    pub fn live_at(&self, key: &ObjectKey) -> Option<&Arc<Object>> {
         self.live.iter().find(|object| object.is_named_by(key))
     }
 
     /// The live objects of the agent, and those of the user that it refers to.
-    pub(crate) fn objects(&self) -> impl Iterator<Item = &Arc<Object>> {
+    pub fn objects(&self) -> impl Iterator<Item = &Arc<Object>> {
         self.live.iter().chain(&self.routers.user_objects)
     }
 
     /// The object in which a write undoes manual changes, and these changes.
-    pub(crate) fn overwritten_by(&self, write: &Write) -> Option<(&Object, String)> {
+    pub fn overwritten_by(&self, write: &Write) -> Option<(&Object, String)> {
         let (key, written) = match write {
             Write::Apply(apply) if apply.part == Part::Main => (apply.object.key(), apply.object.fields()),
             Write::Patch(patch) if patch.part == Part::Main => (patch.key.clone(), patch.patch.as_object()?),
@@ -245,18 +245,18 @@ impl World {
     }
 
     /// The AgentRollout of the agent.
-    pub(crate) fn agent_rollout(&self) -> Option<&Object> {
+    pub fn agent_rollout(&self) -> Option<&Object> {
         let live = self.live_at(&ObjectKey::agent_rollout(&self.agent.agent_key()))?;
         Some(live.as_ref()).filter(|live| belongs_to(live, &self.agent))
     }
 
     /// The recorded state of the agent's rollouts.
-    pub(crate) fn recorded_state(&self) -> RolloutState {
+    pub fn recorded_state(&self) -> RolloutState {
         RolloutState::read_or(&self.agent, self.agent_rollout(), &self.remembered)
     }
 
     /// Another agent that the agent calls.
-    pub(crate) fn peer(&self, agent: &AgentKey) -> Option<&Arc<Object>> {
+    pub fn peer(&self, agent: &AgentKey) -> Option<&Arc<Object>> {
         self.references.peers.iter().find(|peer| peer.namespace() == agent.namespace && peer.name() == agent.name)
     }
 }
@@ -275,7 +275,7 @@ pub struct WriteRefusal {
 
 /// What is known of the agent that `rollout.after` names.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) enum EarlierStage {
+pub enum EarlierStage {
     /// Serin has not looked for that agent.
     #[default]
     Unread,

@@ -8,9 +8,9 @@
 //! 3. Add its field below `trafficRouting` to the CRD of AgentRuntimes.
 //! 4. Add its permissions to `rbac.yaml` of the chart, and render `deploy/kustomize` again.
 
-pub(crate) mod gateway;
-pub(crate) mod istio;
-pub(crate) mod owned_fields;
+pub mod gateway;
+pub mod istio;
+pub mod owned_fields;
 mod router;
 
 use serde_json::Value;
@@ -26,34 +26,33 @@ use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::routing::Routing;
 use crate::workload::{AgentSide, version_keys};
 
-pub use crate::released::state::RoutingMode;
 pub use crate::rollout::state::routing::Replicas;
-pub(crate) use router::{RelatedLookup, RouteChanges, RoutedAgent, Router, RouterKind, RouterLookup, SeenRoutes};
+pub use router::{RelatedLookup, RouteChanges, RoutedAgent, Router, RouterKind, RouterLookup, SeenRoutes};
 
 /// All routers. After a change of its mode, an agent can have the routes of several routers. Serin
 /// then reads its weight from the first of them in this list.
-pub(crate) static ROUTERS: &[&dyn Router] = &[&istio::Istio, &gateway::GatewayApi];
+pub static ROUTERS: &[&dyn Router] = &[&istio::Istio, &gateway::GatewayApi];
 
 /// The router that the spec of an agent asks for.
-pub(crate) fn router_of(agent: &Object) -> &'static dyn Router {
+pub fn router_of(agent: &Object) -> &'static dyn Router {
     let named = ROUTERS.iter().find(|router| router.is_named_by(agent));
     *named.or_else(|| ROUTERS.iter().find(|router| router.field().is_none())).expect("Istio has no field")
 }
 
 /// Whether the Service of an agent has to select only stable, because its router has other ways to
 /// the candidate.
-pub(crate) fn bypasses_service(agent: &Object, state: &RolloutState) -> bool {
+pub fn bypasses_service(agent: &Object, state: &RolloutState) -> bool {
     state.routing().map_or_else(|| router_of(agent).bypasses_service(), |routing| routing.bypasses_service())
 }
 
 /// The keys of all objects that Serin may create for an agent.
-pub(crate) fn own_keys(agent: &AgentKey) -> impl Iterator<Item = ObjectKey> {
+pub fn own_keys(agent: &AgentKey) -> impl Iterator<Item = ObjectKey> {
     let of_versions = [AgentSide::Stable, AgentSide::Candidate].into_iter().flat_map(|side| version_keys(agent, side));
     of_versions.chain(ROUTERS.iter().flat_map(|router| router.own_keys(agent)))
 }
 
 /// Adds what the routers know about an agent.
-pub(crate) fn observe(mut agent: AgentContext<'_>) -> AgentContext<'_> {
+pub fn observe(mut agent: AgentContext<'_>) -> AgentContext<'_> {
     let (world, state) = (agent.world, &agent.state);
     let seen = SeenRoutes::read(RoutedAgent { object: &world.agent, state, spec: Some(&agent.spec) }, world.objects());
     agent.routes = seen.routes;

@@ -12,14 +12,14 @@ use crate::rollout::routing::{ROUTERS, RoutedAgent};
 use crate::rollout::state::recorded::RolloutState;
 
 /// The fields that the rollouts of one agent may set.
-pub(crate) struct RoutedFields {
+pub struct RoutedFields {
     agent: Arc<Object>,
     state: RolloutState,
     spec: Option<AgentRuntime>,
 }
 
 impl RoutedFields {
-    pub(crate) fn of(agent: Arc<Object>, agent_rollout: Option<&Object>) -> Self {
+    pub fn of(agent: Arc<Object>, agent_rollout: Option<&Object>) -> Self {
         Self { state: RolloutState::read(&agent, agent_rollout), spec: AgentRuntime::read(&agent).ok(), agent }
     }
 }
@@ -40,10 +40,10 @@ impl KeptFields for RoutedFields {
 
 /// What a router needs to write the split of a live route again.
 #[derive(Clone, Copy)]
-pub(crate) struct LiveSplit<'a> {
-    pub(crate) agent: &'a AgentKey,
+pub struct LiveSplit<'a> {
+    pub agent: &'a AgentKey,
     /// The rollout in progress, and the headers by which it routes.
-    pub(crate) headers: Option<(&'a RolloutId, &'a HeaderRouting)>,
+    pub headers: Option<(&'a RolloutId, &'a HeaderRouting)>,
 }
 
 impl LiveSplit<'_> {

@@ -19,45 +19,45 @@ use crate::rollout::state::routing::{RouteRecord, Routing};
 use crate::workload::WorkloadSettings;
 
 /// A kind of objects that a router reads. A cluster need not have it.
-pub(crate) struct RouterKind {
-    pub(crate) kind: Kind,
+pub struct RouterKind {
+    pub kind: Kind,
     /// The label of the objects that matter. `None`: all do.
-    pub(crate) label: Option<(&'static str, &'static str)>,
+    pub label: Option<(&'static str, &'static str)>,
     /// The fields by which they are found.
-    pub(crate) indexes: &'static [&'static str],
+    pub indexes: &'static [&'static str],
 }
 
 /// What a router needs to find the routes of an agent. Commands have it too, without a `World`.
 #[derive(Clone, Copy)]
-pub(crate) struct RoutedAgent<'a> {
-    pub(crate) object: &'a Object,
-    pub(crate) state: &'a RolloutState,
+pub struct RoutedAgent<'a> {
+    pub object: &'a Object,
+    pub state: &'a RolloutState,
     /// `None`: only the routes of the rollout in progress and Serin's own routes count.
-    pub(crate) spec: Option<&'a AgentRuntime>,
+    pub spec: Option<&'a AgentRuntime>,
 }
 
 /// The live routes, and the parts of their objects that they depend on.
 #[derive(Default)]
-pub(crate) struct SeenRoutes {
-    pub(crate) routes: Option<LiveRoutes>,
-    pub(crate) content: Vec<Value>,
+pub struct SeenRoutes {
+    pub routes: Option<LiveRoutes>,
+    pub content: Vec<Value>,
 }
 
 /// The desired objects of a router. An object that is already live is not written again.
 #[derive(Default)]
-pub(crate) struct RouteChanges {
+pub struct RouteChanges {
     /// The objects of the agent, in the order in which to apply them.
-    pub(crate) own: Vec<(Stage, Object)>,
+    pub own: Vec<(Stage, Object)>,
     /// Objects of the agent that are deleted.
-    pub(crate) obsolete: Vec<ObjectKey>,
+    pub obsolete: Vec<ObjectKey>,
     /// Objects of the user, with the changes of Serin.
-    pub(crate) edited: Vec<(Stage, Object)>,
+    pub edited: Vec<(Stage, Object)>,
     /// Why the proxies do not follow the live routes.
-    pub(crate) problem: Option<String>,
+    pub problem: Option<String>,
 }
 
 /// Objects that a router reads for an agent, besides its own and those of the user.
-pub(crate) enum RouterLookup {
+pub enum RouterLookup {
     Object(ObjectKey),
     /// The objects with this value in one of the [`RouterKind::indexes`] of their kind. An empty
     /// namespace means all namespaces.
@@ -70,7 +70,7 @@ pub(crate) enum RouterLookup {
 }
 
 /// Objects around the routes. Only the status depends on them, so they may be unreadable.
-pub(crate) enum RelatedLookup {
+pub enum RelatedLookup {
     Object(ObjectKey),
     /// An empty namespace means all namespaces.
     List {
@@ -80,7 +80,7 @@ pub(crate) enum RelatedLookup {
 }
 
 /// A kind of routes. All methods are pure.
-pub(crate) trait Router: Sync {
+pub trait Router: Sync {
     /// The field with which an agent asks for this router. Its last part is the name of the mode.
     /// `None` for the default router.
     fn field(&self) -> Option<&'static str>;
@@ -172,12 +172,12 @@ pub(crate) trait Router: Sync {
 
 impl dyn Router {
     /// Whether the spec of an agent has the field of this router.
-    pub(crate) fn is_named_by(&self, agent: &Object) -> bool {
+    pub fn is_named_by(&self, agent: &Object) -> bool {
         self.field().and_then(|field| agent.at(field)).is_some_and(|value| !value.is_null())
     }
 
     /// Whether the spec or the rollout in progress may use this router.
-    pub(crate) fn may_be_used(&self, agent: &Object, state: &RolloutState) -> bool {
+    pub fn may_be_used(&self, agent: &Object, state: &RolloutState) -> bool {
         let Some(field) = self.field() else { return true };
         self.is_named_by(agent) || state.routing().is_some_and(|routing| routing.mode() == field.rsplit('/').next())
     }
@@ -201,19 +201,19 @@ impl RouterKind {
     }
 
     /// Whether a router reads this kind.
-    pub(crate) fn includes(kind: &Kind) -> bool {
+    pub fn includes(kind: &Kind) -> bool {
         ROUTERS.iter().flat_map(|router| router.kinds()).any(|it| it.kind == *kind)
     }
 
     /// The kinds of all routes.
-    pub(crate) fn of_routes() -> impl Iterator<Item = Kind> {
+    pub fn of_routes() -> impl Iterator<Item = Kind> {
         ROUTERS.iter().filter_map(|router| Some(router.kinds().into_iter().next()?.kind))
     }
 }
 
 impl SeenRoutes {
     /// Finds the routes of an agent among `objects`.
-    pub(crate) fn read<'a>(agent: RoutedAgent<'_>, objects: impl Iterator<Item = &'a Arc<Object>>) -> Self {
+    pub fn read<'a>(agent: RoutedAgent<'_>, objects: impl Iterator<Item = &'a Arc<Object>>) -> Self {
         let objects: Vec<&Arc<Object>> = objects.filter(|it| it.namespace() == agent.object.namespace()).collect();
         let mut seen = ROUTERS.iter().map(|router| router.read(agent, &objects));
         seen.find(|seen| seen.routes.is_some() || !seen.content.is_empty()).unwrap_or_default()

@@ -15,7 +15,7 @@ use crate::rollout::input::world::World;
 pub(super) const UNSET: &str = "unset";
 
 /// The copies of ConfigMaps that [`of_version`] reads.
-pub(crate) fn compared_copies(world: &World) -> BTreeSet<ObjectKey> {
+pub fn compared_copies(world: &World) -> BTreeSet<ObjectKey> {
     if world.agent.at("/spec/rollout/after/compare").is_none() {
         return BTreeSet::new();
     }

@@ -137,7 +137,7 @@ impl StableQuestion<'_> {
 }
 
 /// The Secrets with which the tests of an agent authenticate.
-pub(crate) fn test_secrets(agent: &AgentContext<'_>) -> BTreeSet<String> {
+pub fn test_secrets(agent: &AgentContext<'_>) -> BTreeSet<String> {
     let template = |name: &str| agent.world.analysis.templates.as_ref()?.get(name)?.clone().ok();
     let built_in = built_in_arguments(&agent.key, &agent.stable, agent.candidate.as_ref());
     queries_of(&agent.world.agent, template, built_in).into_iter().filter_map(|query| query.secret).collect()
@@ -154,7 +154,7 @@ fn pricing(version: &AgentVersion) -> Result<Pricing, String> {
 }
 
 /// The ConfigMaps and Providers that the conversations need. At rest, only those with stable do.
-pub(crate) fn needed_inputs(world: &World) -> BTreeSet<ObjectKey> {
+pub fn needed_inputs(world: &World) -> BTreeSet<ObjectKey> {
     let template = |name: &str| world.analysis.templates.as_ref()?.get(name)?.clone().ok();
     let mut templates = world.analysis.templates.iter().flat_map(|all| all.values()).flatten();
     if !templates.any(|template| ConversationQuery::is_in(template)) {
@@ -192,7 +192,7 @@ fn stable_prompt(agent: &AgentContext<'_>) -> Option<String> {
 
 /// The ConfigMaps and Providers that the conversations of `agent` name. `template` finds a
 /// RolloutAnalysis.
-pub(crate) fn inputs_of(
+pub fn inputs_of(
     agent: &Object,
     template: impl Fn(&str) -> Option<Arc<Object>>,
     built_in: BuiltInArguments<'_>,
@@ -202,7 +202,7 @@ pub(crate) fn inputs_of(
 }
 
 /// The conversations in the analyses of `agent`, with their arguments.
-pub(crate) fn queries_of(
+pub fn queries_of(
     agent: &Object,
     template: impl Fn(&str) -> Option<Arc<Object>>,
     built_in: BuiltInArguments<'_>,

@@ -25,7 +25,7 @@ const DEFAULT_TIMEOUT: SignedDuration = SignedDuration::from_mins(10);
 const INTERVAL: SignedDuration = SignedDuration::from_secs(5);
 
 /// What the removal of the pods of `side` waits for. `None`: they can go.
-pub(crate) fn wait(agent: &AgentContext<'_>, rollout: &ActiveRollout, side: AgentSide) -> Option<Wait> {
+pub fn wait(agent: &AgentContext<'_>, rollout: &ActiveRollout, side: AgentSide) -> Option<Wait> {
     let routed = agent.observed_routes.as_ref().filter(|_| rollout.phase == Phase::Promoting)?;
     let end = after(routed.since, timeout(agent));
     let target = MeasurementTarget {
@@ -57,7 +57,7 @@ fn timeout(agent: &AgentContext<'_>) -> SignedDuration {
 }
 
 /// The Event for a promotion that has just ended, if it could not count connections.
-pub(crate) fn uncounted_event(world: &World, facts: &[Fact]) -> Option<EventRecord> {
+pub fn uncounted_event(world: &World, facts: &[Fact]) -> Option<EventRecord> {
     let is_promoted = |id| facts.iter().any(|fact| matches!(fact, Fact::Promoted { rollout, .. } if rollout == id));
     let mut counts =
         world.analysis.measurements.iter().filter(|it| it.target.run.is_none() && is_promoted(&it.target.rollout));

@@ -8,7 +8,7 @@ use crate::rollout::state::side_records::SideRecord;
 use crate::text::some_of;
 
 /// Also names the metrics that a person has skipped. `None` also if a template cannot be read.
-pub(crate) fn of_rollout(agent: &AgentContext<'_>) -> Option<String> {
+pub fn of_rollout(agent: &AgentContext<'_>) -> Option<String> {
     let measured = agent.state.measurements_of(agent.state.active.as_ref().filter(|_| agent.safeguards.names_gaps)?);
     let mut metrics = Vec::new();
     for (_, step) in agent.rollout_spec()?.analyses() {

@@ -267,7 +267,7 @@ pub(super) fn with_findings(message: &str, records: MetricRecords<'_>) -> String
 }
 
 /// What a rollout does after the only measurement of a metric, with its message.
-pub(crate) enum MetricConclusion {
+pub enum MetricConclusion {
     Passed(String),
     /// It waits for a person.
     Held(String),
@@ -275,7 +275,7 @@ pub(crate) enum MetricConclusion {
 }
 
 /// Judges one measurement outside a rollout, as `serin eval` does.
-pub(crate) fn conclude(metric: &Metric, result: &Measurement) -> Result<MetricConclusion, String> {
+pub fn conclude(metric: &Metric, result: &Measurement) -> Result<MetricConclusion, String> {
     let measured = MeasuredVersions { candidate: result, stable: None, since: result.at };
     let empty = MetricRecord::new(&metric.name, "", "");
     let mut all = Vec::new();

@@ -12,7 +12,7 @@ use crate::rollout::state::active::Phase;
 use crate::rollout::state::measurements::TemplateVersion;
 
 /// The `live` template as it is in git, if the rollout has begun to measure with it.
-pub(crate) fn as_recorded(world: &World, live: &Object) -> Option<Object> {
+pub fn as_recorded(world: &World, live: &Object) -> Option<Object> {
     let (state, rollout) = (world.recorded_state(), AgentRuntime::read(&world.agent).ok()?.rollout?);
     let of_step = match &state.active.as_ref()?.phase {
         Phase::Stepping(progress) => progress.analysis.as_ref().map(|analysis| &analysis.template),

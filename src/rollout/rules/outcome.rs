@@ -15,27 +15,27 @@ use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::routing::Routing;
 
 /// The next state, and what the caller has to know about it.
-pub(crate) struct Transition {
+pub struct Transition {
     /// The state to record.
-    pub(crate) state: RolloutState,
+    pub state: RolloutState,
     /// What the agent waits for. `None` if it only waits for time, or for nothing.
-    pub(crate) waiting: Option<WaitReason>,
+    pub waiting: Option<WaitReason>,
     /// The way out, if that wait is past its deadline.
-    pub(crate) overdue: Option<String>,
+    pub overdue: Option<String>,
     /// When to evaluate again, if no object changes before.
-    pub(crate) wake_at: Option<Timestamp>,
+    pub wake_at: Option<Timestamp>,
     /// Whether the promotion of the candidate has to be committed now.
-    pub(crate) is_promotion_due: bool,
+    pub is_promotion_due: bool,
     /// Measurements to take.
-    pub(crate) measurements: Vec<MeasurementRequest>,
+    pub measurements: Vec<MeasurementRequest>,
     /// Measurements to take later.
-    pub(crate) upcoming: Vec<UpcomingMeasurement>,
+    pub upcoming: Vec<UpcomingMeasurement>,
     /// What happened, once `state` is recorded.
-    pub(crate) facts: Vec<Fact>,
+    pub facts: Vec<Fact>,
 }
 
 impl Transition {
-    pub(crate) fn to(state: RolloutState, waiting: Option<WaitReason>) -> Self {
+    pub fn to(state: RolloutState, waiting: Option<WaitReason>) -> Self {
         Self {
             state,
             waiting,
@@ -55,7 +55,7 @@ impl Transition {
 }
 
 /// What follows from the rules of a phase.
-pub(crate) enum PhaseOutcome {
+pub enum PhaseOutcome {
     /// The rollout stays in its phase.
     Stay(Wait),
     /// The step with this index starts. After the last step, the rollout awaits its promotion.
@@ -82,7 +82,7 @@ pub(crate) enum PhaseOutcome {
 }
 
 /// The result of a step.
-pub(crate) enum StepOutcome {
+pub enum StepOutcome {
     /// The step is done.
     Done,
     /// The step is not done yet.
@@ -93,14 +93,14 @@ pub(crate) enum StepOutcome {
 }
 
 /// How the candidate failed.
-pub(crate) struct CandidateFailure {
+pub struct CandidateFailure {
     /// The reason of the rollback.
-    pub(crate) reason: RollbackReason,
+    pub reason: RollbackReason,
     /// What was expected, and what was observed: a sentence for the commit message.
-    pub(crate) detail: String,
-    pub(crate) evidence: FailureEvidence,
+    pub detail: String,
+    pub evidence: FailureEvidence,
     /// What the status says if there is no rollback.
-    pub(crate) waiting: WaitReason,
+    pub waiting: WaitReason,
 }
 
 /// The routing mode of the spec, if the spec still has the candidate. Otherwise the error says what
@@ -123,7 +123,7 @@ pub(super) fn routing_of_candidate(agent: &AgentContext<'_>, rollout: &ActiveRol
 }
 
 /// The phase in which the step with this index starts.
-pub(crate) fn at_step(agent: &AgentContext<'_>, index: usize) -> Phase {
+pub fn at_step(agent: &AgentContext<'_>, index: usize) -> Phase {
     let pods = PodProgress::initial(agent.steps(), index);
     if index < agent.steps().len() {
         Phase::Stepping(StepProgress::start(index, agent.now, pods))

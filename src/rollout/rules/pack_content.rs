@@ -20,7 +20,7 @@ const MAX_FIELD_CHARS: usize = 200;
 
 /// The ConfigMaps with the pack of stable and with each of `packs` that may start. Empty during a
 /// rollout.
-pub(crate) fn needed_pack_contents(agent: &Object, state: &RolloutState, packs: &[Arc<Object>]) -> BTreeSet<ObjectKey> {
+pub fn needed_pack_contents(agent: &Object, state: &RolloutState, packs: &[Arc<Object>]) -> BTreeSet<ObjectKey> {
     let references = if state.active.is_none() { pack_refs(agent) } else { Vec::new() };
     let selected: Vec<_> = references.iter().filter_map(|it| resolve_pack(packs, agent.namespace(), it).ok()).collect();
     let stable = selected.first().and_then(|pack| pack.text("/spec/version")).unwrap_or_default();
@@ -34,7 +34,7 @@ pub(crate) fn needed_pack_contents(agent: &Object, state: &RolloutState, packs: 
 
 /// Why a version with this PromptPack must not start. `None` also if the pack of stable is invalid:
 /// then the runtime is newer than the rules, or the agent does not answer anyway.
-pub(crate) fn why_refused(agent: &AgentContext<'_>, pack: &Object) -> Option<String> {
+pub fn why_refused(agent: &AgentContext<'_>, pack: &Object) -> Option<String> {
     let check = PackCheck::of_agent(agent.edited_object())?;
     let (key, stable) = (
         PromptPack::content_of(pack)?,
@@ -49,7 +49,7 @@ pub(crate) fn why_refused(agent: &AgentContext<'_>, pack: &Object) -> Option<Str
 }
 
 /// Why the runtime cannot answer with this PromptPack.
-pub(crate) fn why_invalid(agent: &AgentContext<'_>, pack: &Object) -> Option<String> {
+pub fn why_invalid(agent: &AgentContext<'_>, pack: &Object) -> Option<String> {
     let key = PromptPack::content_of(pack)?;
     let problems = PackCheck::of_agent(agent.edited_object())?.of_config_map(content(agent, &key)?);
     // A misspelt field is reported both as unknown and as missing. Prefer the problem with a hint.

@@ -18,7 +18,7 @@ use crate::rollout::state::recorded::RolloutState;
 
 /// Whether the proven versions must be found in git, because stable would run one of them instead
 /// of the version in the manifest.
-pub(crate) fn are_needed(state: &RolloutState, manifest: &Object) -> bool {
+pub fn are_needed(state: &RolloutState, manifest: &Object) -> bool {
     let is_new = || !state.is_proven(&Version::of(manifest), manifest.namespace());
     let has_versions_in_git = VersionSource::of(manifest) == VersionSource::Git;
     has_versions_in_git && rolls_out_edits(manifest) && state.last_proven().is_some() && is_new()
@@ -26,7 +26,7 @@ pub(crate) fn are_needed(state: &RolloutState, manifest: &Object) -> bool {
 
 /// Forgets the versions whose PromptPack was deleted in git, and is not among the `live` ones. With
 /// `rollout-all`, their pods stay proven, with the pack of the manifest.
-pub(crate) fn forget_deleted(state: &mut RolloutState, manifest: &Object, desired: &Desired, live: &[Arc<Object>]) {
+pub fn forget_deleted(state: &mut RolloutState, manifest: &Object, desired: &Desired, live: &[Arc<Object>]) {
     let namespace = manifest.namespace();
     let is_pack = |key: &ObjectKey| key.kind == Kind::PROMPT_PACK && key.namespace == namespace;
     let in_git = desired.objects.iter().filter(|(key, _)| is_pack(key)).map(|(_, manifest)| manifest.object());
@@ -41,12 +41,12 @@ pub(crate) fn forget_deleted(state: &mut RolloutState, manifest: &Object, desire
 
 /// Whether these earlier manifests of the agent have all proven versions, so that no more have to
 /// be read.
-pub(crate) fn were_all_in_git(state: &RolloutState, earlier: &[Object]) -> bool {
+pub fn were_all_in_git(state: &RolloutState, earlier: &[Object]) -> bool {
     state.proven_versions().iter().all(|proven| is_genuine(proven, earlier))
 }
 
 /// Forgets the versions that none of the `earlier` manifests of the agent has.
-pub(crate) fn forget_forged(state: &mut RolloutState, earlier: &[Object]) {
+pub fn forget_forged(state: &mut RolloutState, earlier: &[Object]) {
     state.change_proven(|proven| Some(proven).filter(|proven| is_genuine(proven, earlier)));
 }
 

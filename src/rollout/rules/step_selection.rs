@@ -76,7 +76,7 @@ fn is_kept_in_takeover(agent: &AgentContext<'_>, rollout: &ActiveRollout, index:
 }
 
 /// The indexes of the analyses at weight 0, and of the `setWeight: 0` before them.
-pub(crate) fn test_steps(steps: &[Step]) -> Vec<usize> {
+pub fn test_steps(steps: &[Step]) -> Vec<usize> {
     let (mut found, mut weight, mut set_at) = (Vec::new(), Weight::ZERO, None);
     for (index, step) in steps.iter().enumerate() {
         match step {
@@ -89,7 +89,7 @@ pub(crate) fn test_steps(steps: &[Step]) -> Vec<usize> {
 }
 
 /// The indexes of the steps after the current one that the rollout is going to skip.
-pub(crate) fn skipped_steps(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Vec<usize> {
+pub fn skipped_steps(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Vec<usize> {
     let Some(current) = rollout.steps_done() else { return Vec::new() };
     (current + 1..agent.steps().len()).filter(|step| next_step(agent, rollout, *step) != *step).collect()
 }

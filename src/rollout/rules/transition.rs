@@ -39,10 +39,10 @@ use crate::workload::AgentSide;
 
 /// The interval of evaluations while the Deployment watch is failing. Its recovery changes no
 /// object, so nothing else triggers an evaluation.
-pub(crate) const WATCH_RETRY: SignedDuration = SignedDuration::from_secs(3);
+pub const WATCH_RETRY: SignedDuration = SignedDuration::from_secs(3);
 
 /// Decides the next state.
-pub(crate) fn next(agent: &AgentContext<'_>) -> Transition {
+pub fn next(agent: &AgentContext<'_>) -> Transition {
     let mut next = decide(agent);
     if !background::goes_on(&agent.state, &next.state) {
         next.state.background = None;

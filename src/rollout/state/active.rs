@@ -20,64 +20,64 @@ const MAX_SUMMARIES: usize = 100;
 /// A rollout in progress.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct ActiveRollout {
-    pub(crate) id: RolloutId,
-    pub(crate) started_at: Timestamp,
-    pub(crate) candidate: CandidateVersion,
+pub struct ActiveRollout {
+    pub id: RolloutId,
+    pub started_at: Timestamp,
+    pub candidate: CandidateVersion,
     /// The version of stable. A revert of the promotion returns to it.
-    pub(crate) stable: Digest,
+    pub stable: Digest,
     /// The versions at the start.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) baseline: Option<Baseline>,
+    pub baseline: Option<Baseline>,
     /// A copy of `spec.rollout.steps`, to notice changes.
-    pub(crate) steps: Vec<Value>,
+    pub steps: Vec<Value>,
     /// When each completed step ended. A promotion by a person skips the others.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) completed_at: Vec<Timestamp>,
+    pub completed_at: Vec<Timestamp>,
     /// How it splits the traffic.
-    pub(crate) routing: Routing,
+    pub routing: Routing,
     /// The measurements of completed steps.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) metrics: Vec<MetricSummary>,
+    pub metrics: Vec<MetricSummary>,
     #[serde(flatten)]
-    pub(crate) phase: Phase,
+    pub phase: Phase,
 }
 
 /// The versions that a rollout has started with.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Baseline {
+pub struct Baseline {
     /// The references of stable, to notice edits of the spec. An edit of a field that the candidate
     /// sets makes the rollout wait for a person. Any other edit replaces the candidate.
     #[serde(flatten)]
-    pub(crate) stable: Version,
+    pub stable: Version,
     /// `None`: Serin 0.1.0 has started the rollout.
     #[serde(flatten)]
-    pub(crate) on_trial: Option<OnTrial>,
+    pub on_trial: Option<OnTrial>,
 }
 
 /// The version on trial, by its origin.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) enum OnTrial {
+pub enum OnTrial {
     Candidate(Version),
     Edit(Version),
 }
 
 impl ActiveRollout {
     /// The version on trial. `None`: Serin 0.1.0 has started the rollout.
-    pub(crate) fn version(&self) -> Option<Version> {
+    pub fn version(&self) -> Option<Version> {
         let (OnTrial::Candidate(version) | OnTrial::Edit(version)) = self.baseline.as_ref()?.on_trial.clone()?;
         Some(version)
     }
 
     /// The version on trial, if it was the `spec.rollout.candidate` of the manifest.
-    pub(crate) fn version_of_candidate(&self) -> Option<Version> {
+    pub fn version_of_candidate(&self) -> Option<Version> {
         let OnTrial::Candidate(version) = self.baseline.as_ref()?.on_trial.clone()? else { return None };
         Some(version)
     }
 
     /// Whether neither its promotion nor its rollback has begun.
-    pub(crate) fn is_on_trial(&self) -> bool {
+    pub fn is_on_trial(&self) -> bool {
         match self.phase {
             Phase::Stepping(_) | Phase::AwaitingPromotion { .. } => true,
             Phase::Promoting | Phase::RollingBack { .. } => false,
@@ -85,7 +85,7 @@ impl ActiveRollout {
     }
 
     /// How many steps are done: the index of the current step. `None` during a rollback.
-    pub(crate) fn steps_done(&self) -> Option<usize> {
+    pub fn steps_done(&self) -> Option<usize> {
         match &self.phase {
             Phase::Stepping(progress) => Some(progress.steps_done),
             Phase::AwaitingPromotion { .. } | Phase::Promoting => Some(self.steps.len()),
@@ -94,7 +94,7 @@ impl ActiveRollout {
     }
 
     /// [`Self::steps_done`], with a step whose measurements have passed.
-    pub(crate) fn passed_steps(&self) -> usize {
+    pub fn passed_steps(&self) -> usize {
         match &self.phase {
             Phase::Stepping(StepProgress { steps_done, analysis: Some(analysis), .. }) if analysis.has_passed => {
                 steps_done + 1
@@ -104,7 +104,7 @@ impl ActiveRollout {
     }
 
     /// All measurements, with those of the current step.
-    pub(crate) fn all_metrics(&self) -> Vec<MetricSummary> {
+    pub fn all_metrics(&self) -> Vec<MetricSummary> {
         let mut all = self.metrics.clone();
         if let Phase::Stepping(StepProgress { steps_done, analysis: Some(analysis), .. }) = &self.phase {
             let place = AnalysisPlace::Step(steps_done.saturating_add(1));
@@ -116,7 +116,7 @@ impl ActiveRollout {
     }
 
     /// The current step, or the last one if all are done. `None` during a rollback.
-    pub(crate) fn step(&self) -> Option<StepPosition> {
+    pub fn step(&self) -> Option<StepPosition> {
         self.steps_done().map(|done| StepPosition::new(done, self.steps.len()))
     }
 
@@ -125,7 +125,7 @@ impl ActiveRollout {
     ///
     /// If the last weight rounds to no pod, the candidate gets all `total` pods before its
     /// promotion.
-    pub(crate) fn desired_weight(&self, total: u32) -> Option<Weight> {
+    pub fn desired_weight(&self, total: u32) -> Option<Weight> {
         let passed = self.steps.iter().take(self.steps_done()?.saturating_add(1)).rev();
         let weight = passed.filter_map(Step::read).find_map(|step| match step {
             Step::SetWeight(weight) => Some(weight),
@@ -159,7 +159,7 @@ impl StepPosition {
 /// The phase of a rollout. `rules/transition.rs` has the rules of each phase.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "phase", rename_all_fields = "camelCase")]
-pub(crate) enum Phase {
+pub enum Phase {
     /// A step is in progress. Ends after the last step, or with a rollback.
     Stepping(StepProgress),
     /// All steps are done, and the promotion is due. Ends when the spec has the candidate's
@@ -188,37 +188,37 @@ pub(crate) enum Phase {
 /// The progress of the current step.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct StepProgress {
+pub struct StepProgress {
     /// How many steps are done: the index of the current step.
-    pub(crate) steps_done: usize,
+    pub steps_done: usize,
     /// When the current step started. For a pause, plus the time in which its weight was not
     /// delivered.
-    pub(crate) step_started_at: Timestamp,
+    pub step_started_at: Timestamp,
     /// The availability of the candidate's pods.
     #[serde(default, skip_serializing_if = "PodProgress::is_starting")]
-    pub(crate) pods: PodProgress,
+    pub pods: PodProgress,
     /// The measurements of an `analysis`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) analysis: Option<AnalysisProgress>,
+    pub analysis: Option<AnalysisProgress>,
     /// Why an `analysis` cannot measure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) problem: Option<AnalysisProblem>,
+    pub problem: Option<AnalysisProblem>,
 }
 
 impl StepProgress {
     /// A step that starts now.
-    pub(crate) fn start(steps_done: usize, step_started_at: Timestamp, pods: PodProgress) -> Self {
+    pub fn start(steps_done: usize, step_started_at: Timestamp, pods: PodProgress) -> Self {
         Self { steps_done, step_started_at, pods, analysis: None, problem: None }
     }
 
     /// Whether the step is an analysis with an undecided verdict, which a person can resume.
-    pub(crate) fn is_held(&self) -> bool {
+    pub fn is_held(&self) -> bool {
         let mut metrics = self.analysis.iter().flat_map(|analysis| &analysis.metrics);
         metrics.any(|metric| metric.last.last().is_some_and(TakenMeasurement::is_held))
     }
 
     /// The number of the step in progress, from 1.
-    pub(crate) fn number(&self) -> usize {
+    pub fn number(&self) -> usize {
         self.steps_done.saturating_add(1)
     }
 }
@@ -226,29 +226,29 @@ impl StepProgress {
 /// The measurements of an `analysis` step.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct AnalysisProgress {
+pub struct AnalysisProgress {
     /// The template. After a change of its spec, the measurements start again.
-    pub(crate) template: TemplateVersion,
+    pub template: TemplateVersion,
     /// How many runs have failed.
     #[serde(default)]
-    pub(crate) failed_runs: u32,
+    pub failed_runs: u32,
     /// When the current run started, or starts.
-    pub(crate) started_at: Timestamp,
+    pub started_at: Timestamp,
     /// The metrics that the current run has measured.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) metrics: Vec<MetricRecord>,
+    pub metrics: Vec<MetricRecord>,
     /// The measurements of earlier runs, and the number of series in all runs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) earlier: Vec<MetricSummary>,
+    pub earlier: Vec<MetricSummary>,
     /// Why earlier runs have failed, without repetitions. The last run is at the end.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) failures: Vec<String>,
+    pub failures: Vec<String>,
     /// Set if no run follows until the spec changes: `metadata.generation` of the AgentRuntime.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) stopped_generation: Option<i64>,
+    pub stopped_generation: Option<i64>,
     /// Whether all measurements have passed. The step can still wait, for example for git.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) has_passed: bool,
+    pub has_passed: bool,
 }
 
 /// Why an `analysis` cannot measure.
@@ -261,7 +261,7 @@ pub struct AnalysisProblem {
 }
 
 impl AnalysisProgress {
-    pub(crate) fn new(template: TemplateVersion, started_at: Timestamp) -> Self {
+    pub fn new(template: TemplateVersion, started_at: Timestamp) -> Self {
         Self {
             template,
             failed_runs: 0,
@@ -275,7 +275,7 @@ impl AnalysisProgress {
     }
 
     /// The measurements of a metric in the current run.
-    pub(crate) fn metric(&self, name: &str) -> Option<&MetricRecord> {
+    pub fn metric(&self, name: &str) -> Option<&MetricRecord> {
         self.metrics.iter().find(|metric| metric.name == name)
     }
 }
@@ -301,7 +301,7 @@ pub enum PodProgress {
 impl PodProgress {
     /// The candidate's pods at the start of a step. The first step and each `setWeight` need new
     /// pods.
-    pub(crate) fn initial(steps: &[Step], index: usize) -> Self {
+    pub fn initial(steps: &[Step], index: usize) -> Self {
         match steps.get(index) {
             Some(Step::SetWeight(_)) => Self::Starting,
             Some(Step::Pause(_) | Step::Analysis(_)) if index == 0 => Self::Starting,
@@ -310,14 +310,14 @@ impl PodProgress {
     }
 
     /// When missing pods are overdue. `allowed` is the progress deadline of the agent.
-    pub(crate) fn deadline(self, step_started_at: Timestamp, allowed: SignedDuration) -> Timestamp {
+    pub fn deadline(self, step_started_at: Timestamp, allowed: SignedDuration) -> Timestamp {
         match self {
             Self::Missing { since, .. } => after(since, allowed),
             Self::Starting | Self::Available => after(step_started_at, allowed),
         }
     }
 
-    pub(crate) fn is_starting(&self) -> bool {
+    pub fn is_starting(&self) -> bool {
         *self == Self::Starting
     }
 }

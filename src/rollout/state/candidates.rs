@@ -20,38 +20,38 @@ const MAX_SUBJECT: usize = 72;
 /// The version of a candidate, with its names for people.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct CandidateVersion {
+pub struct CandidateVersion {
     /// Its digest.
-    pub(crate) digest: Digest,
+    pub digest: Digest,
     /// What it changes, such as `support-pack 2.0.0`. Only for people.
-    pub(crate) title: String,
+    pub title: String,
     /// `status.rollout.candidateVersion`: the pack version, or else its track or name. A new image
     /// follows in parentheses.
-    pub(crate) version: String,
+    pub version: String,
     /// The pack version, if the candidate sets one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) pinned_version: Option<String>,
+    pub pinned_version: Option<String>,
     /// Whether the image of its Deployment differs from that of stable. `None`: the agent has no
     /// `workloadRef`, or a release before 0.6.0 has recorded it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) has_new_image: Option<bool>,
+    pub has_new_image: Option<bool>,
     /// The commit of an edit, once it is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) commit: Option<ReleaseCommit>,
+    pub commit: Option<ReleaseCommit>,
 }
 
 /// The newest commit behind a version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ReleaseCommit {
-    pub(crate) hash: CommitSha,
-    pub(crate) subject: String,
+pub struct ReleaseCommit {
+    pub hash: CommitSha,
+    pub subject: String,
     /// How many earlier commits the release also has. Any of them can be the cause of a failure.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) earlier: usize,
+    pub earlier: usize,
 }
 
 impl ReleaseCommit {
-    pub(crate) fn new(hash: CommitSha, subject: &str) -> Self {
+    pub fn new(hash: CommitSha, subject: &str) -> Self {
         Self { hash, subject: shorten(&without_controls(&one_line(subject)), MAX_SUBJECT), earlier: 0 }
     }
 }
@@ -68,7 +68,7 @@ impl fmt::Display for ReleaseCommit {
 
 impl CandidateVersion {
     /// What its author calls it. Unlike the `title`, it differs between two edits of a prompt.
-    pub(crate) fn name(&self) -> String {
+    pub fn name(&self) -> String {
         let title = &self.title;
         match (&self.commit, is_vague(title)) {
             (Some(commit), true) => commit.to_string(),
@@ -82,70 +82,70 @@ impl CandidateVersion {
 /// A candidate that was rolled back and does not start again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct RejectedCandidate {
+pub struct RejectedCandidate {
     /// The rollout that was rolled back.
-    pub(crate) rollout: RolloutId,
+    pub rollout: RolloutId,
     /// The candidate.
-    pub(crate) candidate: CandidateVersion,
+    pub candidate: CandidateVersion,
     /// Why it was rolled back.
-    pub(crate) reason: RollbackReason,
+    pub reason: RollbackReason,
     /// A sentence for the commit message.
     #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub(crate) detail: String,
+    pub detail: String,
     /// The measurements of the rollout, for the commit message.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) metrics: Vec<MetricSummary>,
+    pub metrics: Vec<MetricSummary>,
     /// When the rollback started.
-    pub(crate) at: Timestamp,
+    pub at: Timestamp,
     /// A commit that has the candidate. Only a later commit can have removed it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) commit: Option<CommitSha>,
+    pub commit: Option<CommitSha>,
     /// The first commit without the candidate. If a later commit has it, a person added it again,
     /// and it may start.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) removed_by: Option<CommitSha>,
+    pub removed_by: Option<CommitSha>,
     /// Set if the version of a followed Deployment has failed, and not after an abort.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) failed_step: Option<FailedStep>,
+    pub failed_step: Option<FailedStep>,
     /// `None`: the `detail` says all, or a release before 0.6.0 has recorded it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) explanation: Option<Box<Explanation>>,
+    pub explanation: Option<Box<Explanation>>,
 }
 
 impl RejectedCandidate {
     /// Why it was rolled back, beyond the `reason`. Can be empty.
-    pub(crate) fn cause(&self) -> &str {
+    pub fn cause(&self) -> &str {
         self.explanation.as_ref().map_or(&self.detail, |explanation| &explanation.cause)
     }
 
     /// The mode in which it has failed.
-    pub(crate) fn mode(&self) -> RolloutMode {
+    pub fn mode(&self) -> RolloutMode {
         RolloutMode::from_stored(self.explanation.as_ref().is_some_and(|explanation| explanation.in_place))
     }
 
     /// What Serin has done with it. In place, users still get a rejected version.
-    pub(crate) fn verb(&self) -> &'static str {
+    pub fn verb(&self) -> &'static str {
         self.mode().words().rejected
     }
 
-    pub(crate) fn summary(&self) -> String {
+    pub fn summary(&self) -> String {
         rollback_summary(self.verb(), &self.candidate.name(), &self.reason.to_string(), self.cause())
     }
 
     /// What `serin retry --accept` waives.
-    pub(crate) fn waivable(&self) -> &[WaivedTests] {
+    pub fn waivable(&self) -> &[WaivedTests] {
         self.explanation.as_ref().map_or(&[], |explanation| &explanation.waivable)
     }
 
     /// How to overrule the verdict. `None`: no waiver would help.
-    pub(crate) fn accept_hint(&self, agent: &AgentKey) -> Option<String> {
+    pub fn accept_hint(&self, agent: &AgentKey) -> Option<String> {
         let hint = format!("if the change is intended, run `serin retry {agent} --accept REASON`");
         (!self.waivable().is_empty()).then_some(hint)
     }
 }
 
 /// How all commands word a rollback.
-pub(crate) fn rollback_summary(verb: &str, name: &str, reason: &str, cause: &str) -> String {
+pub fn rollback_summary(verb: &str, name: &str, reason: &str, cause: &str) -> String {
     let colon = if cause.is_empty() { "" } else { ": " };
     format!("{verb} {name} ({reason}){colon}{cause}")
 }
@@ -153,20 +153,20 @@ pub(crate) fn rollback_summary(verb: &str, name: &str, reason: &str, cause: &str
 /// What a revert has to know about a failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct FailedStep {
-    pub(crate) index: usize,
+pub struct FailedStep {
+    pub index: usize,
     /// Whether stable has failed in the same way.
-    pub(crate) is_shared: bool,
+    pub is_shared: bool,
 }
 
 /// A promotion. A revert of its commit puts the candidate back into the manifest, where it must not
 /// start again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Promotion {
+pub struct Promotion {
     /// The rollout.
-    pub(crate) rollout: RolloutId,
+    pub rollout: RolloutId,
     /// The version of stable before.
-    pub(crate) from: Digest,
+    pub from: Digest,
     /// The promoted candidate.
-    pub(crate) candidate: CandidateVersion,
+    pub candidate: CandidateVersion,
 }

@@ -13,23 +13,23 @@ pub(super) const MAX_NAMED: usize = 3;
 
 /// The results of the conversations of one measurement.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct TestedCases {
+pub struct TestedCases {
     /// How many were held.
-    pub(crate) total: u32,
+    pub total: u32,
     /// How many have passed.
-    pub(crate) passed: u32,
+    pub passed: u32,
     /// Some of the failed cases. The cases that stable passes come first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) failed: Vec<FailedCase>,
+    pub failed: Vec<FailedCase>,
     /// With `confirm`, what the repeats show. Flaky and fixed cases then count as `passed`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) confirmation: Option<Box<Confirmation>>,
+    pub confirmation: Option<Box<Confirmation>>,
     /// The cases with a wrong answer that a person may accept.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) waivable: Vec<String>,
+    pub waivable: Vec<String>,
     /// Whether a case has failed for lack of an answer, which nobody may accept.
     #[serde(rename = "hasUnansweredFailure", default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) has_unanswered_failure: bool,
+    pub has_unanswered_failure: bool,
 }
 
 /// A case that the candidate has failed.
@@ -76,12 +76,12 @@ pub struct QuotedAnswers {
 
 impl TestedCases {
     /// The share that has passed. `None` without a case.
-    pub(crate) fn share(&self) -> Option<MetricValue> {
+    pub fn share(&self) -> Option<MetricValue> {
         MetricValue::new(f64::from(self.passed) / f64::from(self.total))
     }
 
     /// Removes the answers of the agents, because more people can read the cluster than git.
-    pub(crate) fn without_answers(mut self) -> Self {
+    pub fn without_answers(mut self) -> Self {
         self.failed.iter_mut().for_each(|case| case.answers = None);
         self
     }

@@ -8,7 +8,7 @@ use crate::ids::Digest;
 
 /// Why the running version gets the test conversations of the steps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum CheckCause {
+pub enum CheckCause {
     /// It has become stable without a rollout. The record is `status.pods.firstTest`.
     FirstVersion,
     /// A part of the release has changed that no rollout has tested: a sibling, a commit without a
@@ -25,23 +25,23 @@ pub(crate) enum CheckCause {
 
 /// The attempts of a check. It ends when the app gets another version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct CheckRecord {
-    pub(crate) version: Digest,
+pub struct CheckRecord {
+    pub version: Digest,
     /// A hash of the tests and the last restart. With another one, the attempts start anew.
-    pub(crate) inputs: String,
-    pub(crate) attempts: u32,
+    pub inputs: String,
+    pub attempts: u32,
     /// The end of the last attempt, or the start of the check.
-    pub(crate) at: Timestamp,
-    pub(crate) result: CheckOutcome,
+    pub at: Timestamp,
+    pub result: CheckOutcome,
     /// Set if the `result` is that the app gives no answers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) error: Option<MeasurementError>,
+    pub error: Option<MeasurementError>,
 }
 
 /// From good to bad.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(tag = "state", content = "why", rename_all = "camelCase")]
-pub(crate) enum CheckOutcome {
+pub enum CheckOutcome {
     /// The version has passed, or the agent has no test conversations. This is final.
     Passed,
     /// The version misses cases that would hold no rollout. This is final.
@@ -52,7 +52,7 @@ pub(crate) enum CheckOutcome {
 }
 
 impl CheckRecord {
-    pub(crate) fn new(version: &Digest, at: Timestamp) -> Self {
+    pub fn new(version: &Digest, at: Timestamp) -> Self {
         Self {
             version: version.clone(),
             inputs: String::new(),
@@ -63,17 +63,17 @@ impl CheckRecord {
         }
     }
 
-    pub(crate) fn is_open(&self) -> bool {
+    pub fn is_open(&self) -> bool {
         !self.result.is_final()
     }
 
-    pub(crate) fn has_failed(&self) -> bool {
+    pub fn has_failed(&self) -> bool {
         matches!(self.result, CheckOutcome::Failed(_))
     }
 }
 
 impl CheckOutcome {
-    pub(crate) fn is_final(&self) -> bool {
+    pub fn is_final(&self) -> bool {
         matches!(self, Self::Passed | Self::Tolerated(_))
     }
 }

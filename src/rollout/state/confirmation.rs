@@ -15,36 +15,36 @@ use crate::text::counted;
 const MAX_OF_FINDING: u32 = 5;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Confirmation {
+pub struct Confirmation {
     /// The number of cases with each finding.
-    pub(crate) counts: BTreeMap<CaseFinding, u32>,
+    pub counts: BTreeMap<CaseFinding, u32>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) excess: Option<ExcessMisses>,
+    pub excess: Option<ExcessMisses>,
     /// With `compareResponses`, what the candidate has lost. The cases that show it are broken.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) loss: Option<ConfirmedLoss>,
+    pub loss: Option<ConfirmedLoss>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) changes: Option<ResponseChanges>,
+    pub changes: Option<ResponseChanges>,
     /// Some of the cases with a miss, the worst first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) cases: Vec<ConfirmedCase>,
+    pub cases: Vec<ConfirmedCase>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ConfirmedCase {
-    pub(crate) name: String,
-    pub(crate) finding: CaseFinding,
+pub struct ConfirmedCase {
+    pub name: String,
+    pub finding: CaseFinding,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) required: bool,
+    pub required: bool,
     #[serde(flatten)]
-    pub(crate) tries: CaseTries,
+    pub tries: CaseTries,
     /// The assertion that the candidate has missed, or why it gave no answer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) failure: Option<String>,
+    pub failure: Option<String>,
 }
 
 impl Confirmation {
-    pub(crate) fn new(mut cases: Vec<ConfirmedCase>, excess: Option<ExcessMisses>) -> Self {
+    pub fn new(mut cases: Vec<ConfirmedCase>, excess: Option<ExcessMisses>) -> Self {
         let mut counts = BTreeMap::new();
         cases.sort_by_key(|case| (case.finding, !case.required));
         cases.retain(|case| {
@@ -55,22 +55,22 @@ impl Confirmation {
         Self { counts, excess, cases, ..Self::default() }
     }
 
-    pub(crate) fn count(&self, finding: CaseFinding) -> u32 {
+    pub fn count(&self, finding: CaseFinding) -> u32 {
         self.counts.get(&finding).copied().unwrap_or(0)
     }
 
     /// The number of broken cases. Misses that are spread over all cases count as one.
-    pub(crate) fn regressions(&self) -> u32 {
+    pub fn regressions(&self) -> u32 {
         self.count(CaseFinding::Broken).max(self.excess.is_some().into())
     }
 
     /// Whether it fails the metric, whatever the share of passing cases.
-    pub(crate) fn fails(&self) -> bool {
+    pub fn fails(&self) -> bool {
         self.regressions() > 0 || self.required_case(CaseFinding::Failed).is_some()
     }
 
     /// A case about which a person must decide.
-    pub(crate) fn held_case(&self) -> Option<&ConfirmedCase> {
+    pub fn held_case(&self) -> Option<&ConfirmedCase> {
         if self.fails() {
             return None;
         }
@@ -83,7 +83,7 @@ impl Confirmation {
     }
 
     /// The loss, or else the counts without the names of cases.
-    pub(crate) fn summary(&self) -> String {
+    pub fn summary(&self) -> String {
         if let Some(loss) = &self.loss {
             return loss.to_string();
         }

@@ -20,43 +20,43 @@ use crate::ids::{CommitSha, Digest, RolloutId};
 /// `status.followed.delivery` of an AgentRollout.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub(crate) struct DeliveryRecord {
+pub struct DeliveryRecord {
     /// Empty until the second change or version. Read it with [`DeployRecord::change_log`].
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) log: Vec<TrackedChange>,
+    pub log: Vec<TrackedChange>,
     /// The commits outside of `revertPaths` with which the last versions have come, or that a
     /// pipeline has named. Newest first.
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) other_commits: Vec<TrackedChange>,
+    pub other_commits: Vec<TrackedChange>,
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) promotion: Option<UnfinishedPromotion>,
+    pub promotion: Option<UnfinishedPromotion>,
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) problem: Option<ToolProblem>,
+    pub problem: Option<ToolProblem>,
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) partial: Option<PartialRelease>,
+    pub partial: Option<PartialRelease>,
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) correction: Option<WaitingCorrection>,
+    pub correction: Option<WaitingCorrection>,
     /// Names the parameter overrides that have made the version, unless it is stable.
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) overrides: Option<String>,
+    pub overrides: Option<String>,
     /// The stamps of the versions whose templates the state may lose, such as rejected ones. For
     /// stable, the last stamp that the Deployment has had with it.
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) stamps: BTreeMap<Digest, ReleaseStamp>,
+    pub stamps: BTreeMap<Digest, ReleaseStamp>,
 }
 
 /// A commit to `revertPaths`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct TrackedChange {
-    pub(crate) commit: CommitSha,
+pub struct TrackedChange {
+    pub commit: CommitSha,
     #[serde(flatten)]
-    pub(crate) state: ChangeState,
+    pub state: ChangeState,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "state")]
-pub(crate) enum ChangeState {
+pub enum ChangeState {
     /// It is not known to be deployed.
     Pushed,
     /// The same, and a later commit has changed each of its values again, or has followed its
@@ -74,46 +74,46 @@ pub(crate) enum ChangeState {
 
 /// A promotion that is still running although the Deployment has the next version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct UnfinishedPromotion {
-    pub(crate) version: Digest,
+pub struct UnfinishedPromotion {
+    pub version: Digest,
     /// They have no verdict yet. The logs list them as `Released`, because 0.6.0 could not read
     /// another state after a downgrade.
-    pub(crate) commits: BTreeSet<CommitSha>,
+    pub commits: BTreeSet<CommitSha>,
 }
 
 /// Why the tool has not deployed a commit.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ToolProblem {
+pub struct ToolProblem {
     /// The Application, Kustomization or HelmRelease.
-    pub(crate) reporter: String,
-    pub(crate) reason: String,
-    pub(crate) state: ProblemState,
+    pub reporter: String,
+    pub reason: String,
+    pub state: ProblemState,
     /// `None`: the agent has no `revertPaths`, or the release came without a commit.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) commit: Option<CommitSha>,
-    pub(crate) since: Timestamp,
+    pub commit: Option<CommitSha>,
+    pub since: Timestamp,
 }
 
 /// The tool has applied only some objects of a version, so the record keeps the previous one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct PartialRelease {
-    pub(crate) since: Timestamp,
+pub struct PartialRelease {
+    pub since: Timestamp,
     /// When Serin tests what the cluster has. `None`: the tool is failing, so no rest is coming.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) until: Option<Timestamp>,
+    pub until: Option<Timestamp>,
 }
 
 /// A commit that changes the candidate again, and that the tool cannot apply while it waits for the
 /// verdict.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct WaitingCorrection {
-    pub(crate) commit: CommitSha,
+pub struct WaitingCorrection {
+    pub commit: CommitSha,
     /// When the rollout goes on without it.
-    pub(crate) until: Timestamp,
+    pub until: Timestamp,
 }
 
 impl TrackedChange {
-    pub(crate) fn is_undeployed(&self) -> bool {
+    pub fn is_undeployed(&self) -> bool {
         matches!(self.state, ChangeState::Pushed | ChangeState::Overwritten { .. })
     }
 }
@@ -134,7 +134,7 @@ impl fmt::Display for ToolProblem {
 
 impl DeployRecord {
     /// The recent commits to `revertPaths`, newest first.
-    pub(crate) fn change_log(&self) -> Vec<TrackedChange> {
+    pub fn change_log(&self) -> Vec<TrackedChange> {
         match &self.changes.pushed {
             Some(commit) if self.delivery.log.is_empty() => {
                 let state = if self.is_deployed(commit) { ChangeState::Deployed } else { ChangeState::Pushed };
@@ -146,7 +146,7 @@ impl DeployRecord {
 
     /// A `version` as the Deployment last had it. A commit that has only changed the stamp since is
     /// no suspect for a later failure.
-    pub(crate) fn with_last_stamp(&self, version: &Version, namespace: &str) -> Version {
+    pub fn with_last_stamp(&self, version: &Version, namespace: &str) -> Version {
         match self.delivery.stamps.get(&version.digest(namespace)) {
             Some(stamp) => version.with_pod_template(|template| stamp.write_to(template)),
             None => version.clone(),
@@ -154,22 +154,22 @@ impl DeployRecord {
     }
 
     /// Whether this `change` has brought the live version.
-    pub(crate) fn is_made_by(&self, change: &CommitSha) -> bool {
+    pub fn is_made_by(&self, change: &CommitSha) -> bool {
         [self.commit(), self.deployed_revert()].contains(&Some(change))
     }
 
     /// Whether there is evidence that the tool has deployed this very `change`.
-    pub(crate) fn is_deployed(&self, change: &CommitSha) -> bool {
+    pub fn is_deployed(&self, change: &CommitSha) -> bool {
         self.is_made_by(change) || self.changes.applied.as_ref() == Some(change)
     }
 
     /// Whether a `change` belongs to an [`UnfinishedPromotion`].
-    pub(crate) fn is_being_promoted(&self, change: &CommitSha) -> bool {
+    pub fn is_being_promoted(&self, change: &CommitSha) -> bool {
         self.delivery.promotion.as_ref().is_some_and(|promotion| promotion.commits.contains(change))
     }
 
     /// The version with which a `change` was rejected or withdrawn.
-    pub(crate) fn rolled_back_version(&self, change: &CommitSha) -> Option<&Digest> {
+    pub fn rolled_back_version(&self, change: &CommitSha) -> Option<&Digest> {
         let logged = self.delivery.log.iter().find(|logged| logged.commit == *change)?;
         let ChangeState::RolledBack { version } = &logged.state else { return None };
         Some(version)
@@ -177,7 +177,7 @@ impl DeployRecord {
 
     /// Whether the tool has deployed, or has failed to deploy, a later commit than the `rejected`
     /// version and its revert.
-    pub(crate) fn has_moved_on_from(&self, rejected: &Digest) -> bool {
+    pub fn has_moved_on_from(&self, rejected: &Digest) -> bool {
         let has_rejected = self.digest() == Some(rejected);
         let is_later = |change: &TrackedChange| match &change.state {
             ChangeState::Deployed => !has_rejected && self.deployed_revert() != Some(&change.commit),
@@ -199,12 +199,12 @@ impl DeployRecord {
     }
 
     /// Whether the tool or the pipeline has reported a commit that it has deployed.
-    pub(crate) fn can_confirm_commits(&self) -> bool {
+    pub fn can_confirm_commits(&self) -> bool {
         self.changes.applied.is_some() || self.revision().is_some()
     }
 
     /// What Serin waits for until it counts a change as deployed.
-    pub(crate) fn awaited_evidence(&self, change: &CommitSha) -> String {
+    pub fn awaited_evidence(&self, change: &CommitSha) -> String {
         if self.changes.overtaken.contains(change) {
             return "waiting for your tool to report a chart or an artifact that has the commit".to_owned();
         }
@@ -224,7 +224,7 @@ impl DeployRecord {
     }
 
     /// What keeps the tool from deploying a `change`. That can be an error in a later commit.
-    pub(crate) fn problem_of(&self, change: &CommitSha) -> Option<&ToolProblem> {
+    pub fn problem_of(&self, change: &CommitSha) -> Option<&ToolProblem> {
         let problem = self.delivery.problem.as_ref()?;
         let failed = problem.commit.as_ref()?;
         let mut earlier = self.change_log().into_iter().skip_while(|logged| logged.commit != *failed);
@@ -236,14 +236,14 @@ impl DeployRecord {
 impl RolloutState {
     /// Whether the followed Deployment has the last proven version. Unlike `stable`, that is also
     /// on the status branch.
-    pub(crate) fn is_stable_deployed(&self, namespace: &str) -> bool {
+    pub fn is_stable_deployed(&self, namespace: &str) -> bool {
         let deployed = self.followed.as_ref().and_then(|record| record.digest());
         self.last_proven().is_some_and(|stable| deployed == Some(&stable.digest(namespace)))
     }
 
     /// In place, the rejection of a version that the workload has lost, but that git still has, as
     /// after `helm rollback`.
-    pub(crate) fn unreverted_rejection(&self) -> Option<&RejectedCandidate> {
+    pub fn unreverted_rejection(&self) -> Option<&RejectedCandidate> {
         let record = self.followed.as_ref().filter(|record| !record.mode.runs_pods())?;
         let last = record.change_log().into_iter().next()?;
         let rejected = self.rejection(record.rolled_back_version(&last.commit)?)?;
@@ -256,12 +256,12 @@ impl RolloutState {
 
     /// Whether the prepared revert of a `rollout` can still help, although the workload has another
     /// version. It can end an outage until that version has a verdict.
-    pub(crate) fn needs_revert_in_place(&self, rollout: &RolloutId) -> bool {
+    pub fn needs_revert_in_place(&self, rollout: &RolloutId) -> bool {
         let awaits_verdict = !self.mode().runs_pods() && self.active.is_some();
         awaits_verdict || self.unreverted_rejection().is_some_and(|rejected| rejected.rollout == *rollout)
     }
 
-    pub(crate) fn delivery(&self) -> Option<&DeliveryRecord> {
+    pub fn delivery(&self) -> Option<&DeliveryRecord> {
         self.followed.as_ref().map(|record| &record.delivery)
     }
 }

@@ -8,7 +8,7 @@ use crate::characters::with_visible_blanks;
 use crate::text::{one_line, shorten, without_controls};
 
 /// How many characters of a message, an answer and a reason are quoted.
-pub(crate) const MAX_QUOTED: usize = 500;
+pub const MAX_QUOTED: usize = 500;
 
 /// The judge of a comparison names no turn, so a lost case quotes up to so many.
 const MAX_TURNS: usize = 3;
@@ -17,12 +17,12 @@ const MAX_TURNS: usize = 3;
 const CONTEXT: usize = 40;
 
 /// A text on one line, and within the limit.
-pub(crate) fn quote(text: &str) -> String {
+pub fn quote(text: &str) -> String {
     shorten(&without_controls(&one_line(text)), MAX_QUOTED)
 }
 
 impl CaseTranscript {
-    pub(crate) fn quoted(&self) -> QuotedAnswers {
+    pub fn quoted(&self) -> QuotedAnswers {
         let turns = self.telling_turns();
         let width = MAX_QUOTED / turns.len();
         let joined = |part: &dyn Fn(usize) -> Option<String>| {
@@ -42,7 +42,7 @@ impl CaseTranscript {
     }
 
     /// The indexes of the turns in which the versions differ.
-    pub(crate) fn different_turns(&self) -> Vec<usize> {
+    pub fn different_turns(&self) -> Vec<usize> {
         let of_stable = self.stable.iter().flat_map(|stable| &stable.replies);
         let differs = |(new, old): (&TranscriptReply, &TranscriptReply)| {
             new.text.trim() != old.text.trim() || new.tool_calls != old.tool_calls

@@ -11,60 +11,60 @@ use crate::decision::RollbackReason;
 /// `status.pods.failure` of an AgentRollout. No step runs while it exists.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct HeldFailure {
-    pub(crate) reason: RollbackReason,
-    pub(crate) detail: String,
+pub struct HeldFailure {
+    pub reason: RollbackReason,
+    pub detail: String,
     #[serde(flatten)]
-    pub(crate) evidence: FailureEvidence,
-    pub(crate) since: Timestamp,
+    pub evidence: FailureEvidence,
+    pub since: Timestamp,
     /// A hash of the analyses. With another one, the rollout starts again.
-    pub(crate) tests: String,
+    pub tests: String,
     /// Whether stable was found broken. Until then, Serin is asking it.
-    pub(crate) is_kept: bool,
+    pub is_kept: bool,
     /// Whether the candidate loses the weight of its step.
-    pub(crate) is_barred: bool,
+    pub is_barred: bool,
 }
 
 /// What a failure says about both versions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct FailureEvidence {
-    pub(crate) has_required_case: bool,
+pub struct FailureEvidence {
+    pub has_required_case: bool,
     /// `Passed`: stable has passed one of the failed cases. `Failed`: it shares the whole failure.
-    pub(crate) stable: StableResult,
+    pub stable: StableResult,
     /// `None`: the message of the failure says it best.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) explanation: Option<Box<Explanation>>,
+    pub explanation: Option<Box<Explanation>>,
 }
 
 /// Why a version has failed, and what a person can do about it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub(crate) struct Explanation {
+pub struct Explanation {
     /// One sentence, without the step.
-    pub(crate) cause: String,
+    pub cause: String,
     /// What `serin retry --accept` waives. Empty: the failure cannot be accepted.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) waivable: Vec<WaivedTests>,
+    pub waivable: Vec<WaivedTests>,
     /// Whether the answers to test conversations have failed, so that the history may have them.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) has_cases: bool,
+    pub has_cases: bool,
     /// Whether the version ran in place, so that Serin has rolled nothing back.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) in_place: bool,
+    pub in_place: bool,
     /// Whether pods of another tool have failed, such as those of a worker.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) is_of_other_pods: bool,
+    pub is_of_other_pods: bool,
 }
 
 impl FailureEvidence {
-    pub(crate) const NONE: Self = Self { has_required_case: false, stable: StableResult::Unknown, explanation: None };
+    pub const NONE: Self = Self { has_required_case: false, stable: StableResult::Unknown, explanation: None };
 }
 
 /// `status.pods.standIn`: why candidates serve without having passed. It outlasts their rollouts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "stable", rename_all = "camelCase")]
-pub(crate) enum StandIn {
+pub enum StandIn {
     /// Stable keeps its replicas, because they get no requests and may recover.
     NoReadyPod,
     /// Stable's pods must leave the Service. They return after another `restart`.

@@ -33,48 +33,48 @@ use crate::ids::{CommitSha, Digest};
 /// `status.followed` of an AgentRollout.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "StoredRecord", into = "StoredRecord")]
-pub(crate) struct DeployRecord {
+pub struct DeployRecord {
     /// Replaced when the Deployment gets another version. `None`: it has never had a valid one.
-    pub(crate) version: Option<DeployedVersion>,
+    pub version: Option<DeployedVersion>,
     /// Updated when git or the tool moves on.
-    pub(crate) changes: LastChanges,
+    pub changes: LastChanges,
     /// Updated when the recorded version is the stable one.
-    pub(crate) stable: StableCommits,
+    pub stable: StableCommits,
     /// The releases between stable and `version`, oldest first.
-    pub(crate) replaced: Vec<ReplacedRelease>,
-    pub(crate) tests: Option<ChangedTests>,
-    pub(crate) delivery: DeliveryRecord,
+    pub replaced: Vec<ReplacedRelease>,
+    pub tests: Option<ChangedTests>,
+    pub delivery: DeliveryRecord,
     /// The engine sets this.
-    pub(crate) mode: RolloutMode,
+    pub mode: RolloutMode,
 }
 
 /// The version that the Deployment and its ConfigMaps have.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct DeployedVersion {
-    pub(crate) digest: Digest,
+pub struct DeployedVersion {
+    pub digest: Digest,
     /// The commit that the tool was applying when this version appeared. `None`: the tool
     /// reported no commit, or still reported the commit of the previous, unproven version. While
     /// `commit` is unknown, a later annotation of a pipeline can replace this value.
-    pub(crate) revision: Option<CommitSha>,
+    pub revision: Option<CommitSha>,
     /// The newest change that has made this version, by the last clear search. It stays after a
     /// promotion. `None`: no search was clear, or the version was stable when it appeared. Without
     /// `revertPaths`, it is the first `revision`.
-    pub(crate) commit: Option<CommitSha>,
+    pub commit: Option<CommitSha>,
     /// The commits that it has added to the release before, or else the suspects, newest first.
     /// Empty once it is stable.
-    pub(crate) commits: Vec<CommitSha>,
+    pub commits: Vec<CommitSha>,
     /// The most steps that a rollout of it has completed. The engine sets this.
-    pub(crate) passed_steps: usize,
-    pub(crate) revert: RevertProgress,
+    pub passed_steps: usize,
+    pub revert: RevertProgress,
     /// The last change on the branch when this version appeared. `None`: it appeared as stable.
-    pub(crate) appeared_at: Option<CommitSha>,
+    pub appeared_at: Option<CommitSha>,
     /// The revisions that the tool was applying then, and that are no commits of the branch.
-    pub(crate) foreign: BTreeSet<String>,
+    pub foreign: BTreeSet<String>,
 }
 
 /// How far a revert in git has come, whether Serin or a person has committed it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum RevertProgress {
+pub enum RevertProgress {
     /// No revert is known.
     None,
     /// Git has undone this version. Ends when the tool deploys that, or git has the version again.
@@ -86,60 +86,60 @@ pub(crate) enum RevertProgress {
 
 /// How far git and the tool have come. All are empty without `revertPaths`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct LastChanges {
+pub struct LastChanges {
     /// The last change on the branch.
-    pub(crate) pushed: Option<CommitSha>,
+    pub pushed: Option<CommitSha>,
     /// The last change that the tool has completely applied. `None`: it has never reported one.
-    pub(crate) applied: Option<CommitSha>,
+    pub applied: Option<CommitSha>,
     /// Why `applied` is not `pushed`, unless the tool only has to fetch that commit.
-    pub(crate) unconfirmed: Option<String>,
+    pub unconfirmed: Option<String>,
     /// The changes of a chart or an artifact that the release may lack, although its parent has
     /// applied a later change. Newest first.
-    pub(crate) overtaken: Vec<CommitSha>,
+    pub overtaken: Vec<CommitSha>,
 }
 
 /// Where the search for the cause of a later version ends.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct StableCommits {
+pub struct StableCommits {
     /// Stable is from this commit or an earlier one, so none of them is blamed. It is the first
     /// on the branch of: the version's `commit`, `revision` and `appeared_at`, the previous value,
     /// `pushed`, and the tip.
-    pub(crate) origin: Option<CommitSha>,
+    pub origin: Option<CommitSha>,
     /// The last value of [`LastChanges::applied`] with which the Deployment was still stable.
-    pub(crate) applied: Option<CommitSha>,
+    pub applied: Option<CommitSha>,
     /// The last known revisions of other sources with which the Deployment was still stable.
-    pub(crate) foreign: BTreeSet<String>,
+    pub foreign: BTreeSet<String>,
     /// The same for a digest of the spec of its Application, Kustomization or HelmRelease.
-    pub(crate) spec: Option<String>,
+    pub spec: Option<String>,
 }
 
 impl DeployRecord {
-    pub(crate) fn digest(&self) -> Option<&Digest> {
+    pub fn digest(&self) -> Option<&Digest> {
         self.version.as_ref().map(|version| &version.digest)
     }
 
     /// See [`DeployedVersion::revision`].
-    pub(crate) fn revision(&self) -> Option<&CommitSha> {
+    pub fn revision(&self) -> Option<&CommitSha> {
         self.version.as_ref()?.revision.as_ref()
     }
 
     /// See [`DeployedVersion::commit`].
-    pub(crate) fn commit(&self) -> Option<&CommitSha> {
+    pub fn commit(&self) -> Option<&CommitSha> {
         self.version.as_ref()?.commit.as_ref()
     }
 
     /// Whether git has undone the version that the Deployment still has.
-    pub(crate) fn is_reverted(&self) -> bool {
+    pub fn is_reverted(&self) -> bool {
         self.version.as_ref().is_some_and(|version| version.revert == RevertProgress::Committed)
     }
 
     /// The revisions of other sources that came with the version.
-    pub(crate) fn new_foreign_revisions(&self) -> impl Iterator<Item = &String> {
+    pub fn new_foreign_revisions(&self) -> impl Iterator<Item = &String> {
         self.version.iter().flat_map(|version| version.foreign.difference(&self.stable.foreign))
     }
 
     /// The change that has returned the Deployment to stable.
-    pub(crate) fn deployed_revert(&self) -> Option<&CommitSha> {
+    pub fn deployed_revert(&self) -> Option<&CommitSha> {
         match &self.version.as_ref()?.revert {
             RevertProgress::Deployed(commit) => Some(commit),
             RevertProgress::None | RevertProgress::Committed => None,
@@ -147,7 +147,7 @@ impl DeployRecord {
     }
 
     /// The last change, if it is newer than the version, and the tool reports no commits.
-    pub(crate) fn possibly_undeployed_change(&self) -> Option<&CommitSha> {
+    pub fn possibly_undeployed_change(&self) -> Option<&CommitSha> {
         let version = self.version.as_ref()?;
         let LastChanges { pushed, applied, .. } = &self.changes;
         let is_newer = *pushed != version.commit && *pushed != version.appeared_at;
@@ -156,7 +156,7 @@ impl DeployRecord {
 
     /// Records that the version is stable, so that its commits are not blamed for a later one.
     /// `foreign` has the revisions of other sources with which it runs, if they are known.
-    pub(crate) fn mark_stable(&mut self, foreign: BTreeSet<String>) {
+    pub fn mark_stable(&mut self, foreign: BTreeSet<String>) {
         let Some(version) = &mut self.version else { return };
         let best_first = [&version.commit, &version.revision, &version.appeared_at, &self.stable.origin];
         self.stable.origin = best_first.iter().copied().find_map(Clone::clone);
@@ -170,19 +170,19 @@ impl DeployRecord {
     }
 
     /// Whether the tool is known to lack the last change.
-    pub(crate) fn lags(&self) -> bool {
+    pub fn lags(&self) -> bool {
         let LastChanges { pushed, applied, .. } = &self.changes;
         pushed.is_some() && applied.is_some() && pushed != applied && pushed.as_ref() != self.commit()
     }
 }
 
 impl RolloutState {
-    pub(crate) fn record_deploy(&mut self, record: &DeployRecord) {
+    pub fn record_deploy(&mut self, record: &DeployRecord) {
         self.followed = Some(Box::new(record.clone()));
     }
 
     /// Records that the recorded version has become stable just as the Deployment leaves it.
-    pub(crate) fn mark_deployed_stable(&mut self) {
+    pub fn mark_deployed_stable(&mut self) {
         if let Some(record) = &mut self.followed {
             let foreign = record.version.as_ref().map(|version| version.foreign.clone());
             record.mark_stable(foreign.unwrap_or_default());
@@ -190,27 +190,27 @@ impl RolloutState {
     }
 
     /// The rejection of the version that the Deployment has.
-    pub(crate) fn deployed_rejection(&self) -> Option<&RejectedCandidate> {
+    pub fn deployed_rejection(&self) -> Option<&RejectedCandidate> {
         self.rejection(self.followed.as_ref()?.digest()?)
     }
 
     /// The change that has made the version of the Deployment, if that is known.
-    pub(crate) fn deployed_commit(&self) -> Option<&CommitSha> {
+    pub fn deployed_commit(&self) -> Option<&CommitSha> {
         self.followed.as_ref()?.commit()
     }
 
     /// See [`DeployedVersion::commits`].
-    pub(crate) fn deployed_commits(&self) -> &[CommitSha] {
+    pub fn deployed_commits(&self) -> &[CommitSha] {
         self.followed.as_ref().and_then(|record| record.version.as_ref()).map_or(&[], |version| &version.commits)
     }
 
     /// Whether git has undone the version that the Deployment still has.
-    pub(crate) fn has_undeployed_revert(&self) -> bool {
+    pub fn has_undeployed_revert(&self) -> bool {
         self.followed.as_deref().is_some_and(DeployRecord::is_reverted)
     }
 
     /// Whether the tool has applied the revert of the version that the Deployment still has.
-    pub(crate) fn has_futile_revert(&self) -> bool {
+    pub fn has_futile_revert(&self) -> bool {
         self.followed
             .as_ref()
             .is_some_and(|record| record.is_reverted() && record.changes.applied == record.changes.pushed)

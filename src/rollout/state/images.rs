@@ -15,35 +15,35 @@ use crate::ids::Digest;
 /// `status.pods.images` of an AgentRollout.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub(crate) struct ImageRecord {
+pub struct ImageRecord {
     /// What the pods of each known version have run for its floating tags.
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) pins: BTreeMap<Digest, ImagePins>,
+    pub pins: BTreeMap<Digest, ImagePins>,
     /// The last event after which a pod has pulled the tags.
     #[serde(rename = "restart", skip_serializing_if = "is_default")]
-    pub(crate) pulled_after: PullCause,
+    pub pulled_after: PullCause,
     /// Dropped when the Deployment gets another template.
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) pulled: Option<PulledTags>,
+    pub pulled: Option<PulledTags>,
     /// Whether the tags have to be pulled because a stable container has got another image.
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) needs_pull: bool,
+    pub needs_pull: bool,
     /// The last stamp that has come without a new version. It sets `needs_pull` too.
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) stamp: Option<ReleaseStamp>,
+    pub stamp: Option<ReleaseStamp>,
     /// The digests besides the recorded ones that unpinned stable pods reported from the start.
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) tolerated: BTreeSet<String>,
+    pub tolerated: BTreeSet<String>,
     /// Other digests of the stable images, each with the pinned digest. A node reports any digest
     /// under which it has an image.
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) aliases: BTreeMap<String, String>,
+    pub aliases: BTreeMap<String, String>,
 }
 
 /// An event after which the tags are pulled again.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "String", into = "String")]
-pub(crate) enum PullCause {
+pub enum PullCause {
     #[default]
     None,
     Restart(RestartId),
@@ -76,30 +76,30 @@ impl From<PullCause> for String {
 
 /// Where the tags pointed after a restart.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct PulledTags {
+pub struct PulledTags {
     /// The [`Version::unresolved_digest`] of the Deployment.
-    pub(crate) version: Digest,
-    pub(crate) digests: ImagePins,
+    pub version: Digest,
+    pub digests: ImagePins,
 }
 
 impl ImageRecord {
-    pub(crate) fn pins_of(&self, version: &Digest) -> ImagePins {
+    pub fn pins_of(&self, version: &Digest) -> ImagePins {
         self.pins.get(version).cloned().unwrap_or_default()
     }
 
     /// All digests of a version: those in its template, and those of its pods.
-    pub(crate) fn run_by(&self, version: &Version, namespace: &str) -> ImagePins {
+    pub fn run_by(&self, version: &Version, namespace: &str) -> ImagePins {
         ImagePins::written_in(&version.pod_template()).or(self.pins_of(&version.digest(namespace)))
     }
 
     /// Where the tags of a version pointed after its last restart.
-    pub(crate) fn pulled_for(&self, version: &Version, namespace: &str) -> ImagePins {
+    pub fn pulled_for(&self, version: &Version, namespace: &str) -> ImagePins {
         let pulled = self.pulled.as_ref().filter(|pulled| pulled.version == version.unresolved_digest(namespace));
         pulled.map(|pulled| pulled.digests.clone()).unwrap_or_default()
     }
 
     /// The first tag whose two digests are not known to be the same image.
-    pub(crate) fn moved(&self, before: &ImagePins, after: &ImagePins) -> Option<String> {
+    pub fn moved(&self, before: &ImagePins, after: &ImagePins) -> Option<String> {
         let image = |digest: &str| self.aliases.get(digest).map_or(digest, String::as_str).to_owned();
         let moved = before.differences(after).find(|digests| image(digests.own) != image(digests.other))?;
         Some(moved.tag.to_owned())
@@ -107,7 +107,7 @@ impl ImageRecord {
 
     /// A floating tag that gives the `candidate` another image than `stable`. A helper counts only
     /// in its own rollout, whose template has its digest.
-    pub(crate) fn moved_tag(&self, stable: &Version, candidate: &Version, namespace: &str) -> Option<String> {
+    pub fn moved_tag(&self, stable: &Version, candidate: &Version, namespace: &str) -> Option<String> {
         let of_candidate = self.pins_of(&candidate.digest(namespace)).or(self.pulled_for(candidate, namespace));
         let template = candidate.pod_template();
         let helpers = helper_tags(&template);

@@ -37,7 +37,7 @@ const MAX_PAST_RELEASES: usize = 100;
 /// A version that stable has proven.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub(crate) struct ProvenVersion {
+pub struct ProvenVersion {
     #[serde(flatten)]
     version: Version,
     /// The pod fields of an agent that applies their edits at once, so that `version` lacks them.
@@ -66,7 +66,7 @@ impl ProvenVersion {
 }
 
 /// What a commit means for a rejection.
-pub(crate) enum RejectionUpdate {
+pub enum RejectionUpdate {
     /// The version may start again.
     Ends,
     /// See the fields of [`RejectedCandidate`].
@@ -78,7 +78,7 @@ impl RolloutState {
     /// The proven versions, oldest first. An older version without recorded pods gets the pods of
     /// the last version. Otherwise it would let any change of the pods skip the steps. For the same
     /// reason, it does not stand for any content.
-    pub(crate) fn proven_versions(&self) -> Vec<Version> {
+    pub fn proven_versions(&self) -> Vec<Version> {
         let last = self.last_proven().unwrap_or_default();
         let versions = self.proven.iter().map(ProvenVersion::with_applied_pods);
         let versions = versions.map(|version| if version.has_pods() { version } else { version.with_pods_of(&last) });
@@ -89,17 +89,17 @@ impl RolloutState {
     }
 
     /// The version that stable keeps during the rollout of an edit.
-    pub(crate) fn last_proven(&self) -> Option<Version> {
+    pub fn last_proven(&self) -> Option<Version> {
         self.proven.last().map(ProvenVersion::with_applied_pods)
     }
 
-    pub(crate) fn is_proven(&self, version: &Version, namespace: &str) -> bool {
+    pub fn is_proven(&self, version: &Version, namespace: &str) -> bool {
         self.proven_versions().iter().any(|proven| proven.is_same(version, namespace))
     }
 
     /// Records that stable runs this version, or is about to. If stable returns to the previous
     /// version, the newer version is no longer proven.
-    pub(crate) fn prove(&mut self, version: &Version, namespace: &str) {
+    pub fn prove(&mut self, version: &Version, namespace: &str) {
         let version = version.clone().with_used_content(namespace);
         let past_releases = self.proven.last_mut().and_then(|last| last.past_releases.take());
         let known = self.proven_versions().iter().position(|proven| proven.is_same(&version, namespace));
@@ -119,7 +119,7 @@ impl RolloutState {
     /// Records the pods of the last proven version, for an agent whose pods get each edit at once.
     /// So the commit that adds `rollout-all` can already change an image. With a `candidate` or a
     /// rollout, the pods from before it stay known.
-    pub(crate) fn note_pods(&mut self, pods: &Version, candidate: Option<&Digest>) {
+    pub fn note_pods(&mut self, pods: &Version, candidate: Option<&Digest>) {
         let before = self.pods_before_candidate().filter(|_| candidate.is_some() || self.active.is_some());
         let Some(last) = self.proven.last_mut() else { return };
         let only_pods = |of: &Version| of.has_pods().then(|| Version::default().with_pods_of(of));
@@ -129,21 +129,21 @@ impl RolloutState {
     }
 
     /// The release of each proven version and the start of its run, oldest first.
-    pub(crate) fn release_runs(&self) -> Vec<Option<ReleaseRun>> {
+    pub fn release_runs(&self) -> Vec<Option<ReleaseRun>> {
         self.proven.iter().map(|entry| entry.release.clone()).collect()
     }
 
     /// Records the release of the last proven version, and the start of its run.
-    pub(crate) fn note_release(&mut self, run: &ReleaseRun) {
+    pub fn note_release(&mut self, run: &ReleaseRun) {
         self.proven.last_mut().into_iter().for_each(|last| last.release = Some(run.clone()));
     }
 
     /// The releases that stable no longer runs, and those that have failed, oldest first.
-    pub(crate) fn past_releases(&self) -> Vec<PastRelease> {
+    pub fn past_releases(&self) -> Vec<PastRelease> {
         self.proven.last().and_then(|last| last.past_releases.clone()).unwrap_or_default()
     }
 
-    pub(crate) fn set_past_releases(&mut self, mut past: Vec<PastRelease>) {
+    pub fn set_past_releases(&mut self, mut past: Vec<PastRelease>) {
         drop_oldest(&mut past, MAX_PAST_RELEASES);
         if let Some(last) = self.proven.last_mut() {
             last.past_releases = Some(past);
@@ -151,7 +151,7 @@ impl RolloutState {
     }
 
     /// Serin 0.1.0 recorded no pod fields. For such a state, takes them from the `live` agent.
-    pub(crate) fn assume_pods_of(&mut self, live: &Object) {
+    pub fn assume_pods_of(&mut self, live: &Object) {
         if self.last_proven().is_some_and(|last| !last.has_pods())
             && has_steps(live)
             && live.label(SOURCE_LABEL).is_some()
@@ -161,25 +161,25 @@ impl RolloutState {
     }
 
     /// Sets the content of the last proven version.
-    pub(crate) fn set_proven_content(&mut self, content: VersionContent) {
+    pub fn set_proven_content(&mut self, content: VersionContent) {
         if let Some(last) = self.proven.last_mut() {
             last.version = mem::take(&mut last.version).with_content(Some(content));
         }
     }
 
     /// The last proven version with the pods from before the current candidate.
-    pub(crate) fn pods_before_candidate(&self) -> Option<Version> {
+    pub fn pods_before_candidate(&self) -> Option<Version> {
         let last = self.proven.last()?;
         Some(last.before_candidate.iter().fold(last.with_applied_pods(), Version::with_pods_of))
     }
 
     /// Whether the pods of the last proven version are known only by their digest.
-    pub(crate) fn lacks_proven_pods(&self) -> bool {
+    pub fn lacks_proven_pods(&self) -> bool {
         self.last_proven().is_some_and(|version| version.has_pods() && !version.has_pod_fields())
     }
 
     /// Takes the pods that are known only by their digest from an earlier manifest that has them.
-    pub(crate) fn restore_proven_pods(&mut self, manifest: &Object) {
+    pub fn restore_proven_pods(&mut self, manifest: &Object) {
         let earlier = Version::whole_of(manifest.spec());
         self.change_proven(|version| {
             let is_found = version.has_pods() && version.has_pods_of(&earlier);
@@ -188,7 +188,7 @@ impl RolloutState {
     }
 
     /// Replaces or forgets each proven version.
-    pub(crate) fn change_proven(&mut self, mut change: impl FnMut(Version) -> Option<Version>) {
+    pub fn change_proven(&mut self, mut change: impl FnMut(Version) -> Option<Version>) {
         let changed = |entry: &ProvenVersion| Some(entry.replaced_by(change(entry.version.clone())?));
         self.proven = self.proven.iter().filter_map(changed).collect();
     }
@@ -197,31 +197,31 @@ impl RolloutState {
 /// Rejected versions.
 impl RolloutState {
     /// The rejection of a candidate with this digest.
-    pub(crate) fn rejection(&self, candidate: &Digest) -> Option<&RejectedCandidate> {
+    pub fn rejection(&self, candidate: &Digest) -> Option<&RejectedCandidate> {
         self.rejected.iter().find(|rejected| rejected.candidate.digest == *candidate)
     }
 
     /// The rejection that a rollout has ended with.
-    pub(crate) fn rejection_by(&self, rollout: &RolloutId) -> Option<&RejectedCandidate> {
+    pub fn rejection_by(&self, rollout: &RolloutId) -> Option<&RejectedCandidate> {
         self.rejected.iter().find(|rejected| rejected.rollout == *rollout)
     }
 
     /// The mode in which a `rollout` has failed.
-    pub(crate) fn mode_of_rejection(&self, rollout: &RolloutId) -> RolloutMode {
+    pub fn mode_of_rejection(&self, rollout: &RolloutId) -> RolloutMode {
         self.rejection_by(rollout).map(RejectedCandidate::mode).unwrap_or_default()
     }
 
     /// See [`RejectedCandidate::verb`].
-    pub(crate) fn rollback_verb(&self, rollout: &RolloutId) -> &'static str {
+    pub fn rollback_verb(&self, rollout: &RolloutId) -> &'static str {
         self.mode_of_rejection(rollout).words().rejected
     }
 
-    pub(crate) fn forget_rejection(&mut self, version: &Digest) {
+    pub fn forget_rejection(&mut self, version: &Digest) {
         self.rejected.retain(|rejected| rejected.candidate.digest != *version);
     }
 
     /// Adds a rejected candidate. Replaces an earlier rejection of the same version.
-    pub(crate) fn reject(&mut self, candidate: RejectedCandidate) {
+    pub fn reject(&mut self, candidate: RejectedCandidate) {
         self.forget_rejection(&candidate.candidate.digest);
         // Only the commit of the newest rejection can still be due, so the others need no metrics.
         self.rejected.iter_mut().for_each(|other| other.metrics.clear());
@@ -229,7 +229,7 @@ impl RolloutState {
         drop_oldest(&mut self.rejected, MAX_REMEMBERED);
     }
 
-    pub(crate) fn update_rejections(&mut self, update: impl Fn(&RejectedCandidate) -> RejectionUpdate) {
+    pub fn update_rejections(&mut self, update: impl Fn(&RejectedCandidate) -> RejectionUpdate) {
         self.rejected.retain_mut(|rejected| match update(rejected) {
             RejectionUpdate::Ends => false,
             RejectionUpdate::Stays { commit, removed_by } => {
@@ -240,7 +240,7 @@ impl RolloutState {
     }
 
     /// Ends the rejections of versions that git no longer had, as if a person added them again.
-    pub(crate) fn forget_removed_rejections(&mut self) {
+    pub fn forget_removed_rejections(&mut self) {
         self.rejected.retain(|rejected| rejected.removed_by.is_none());
     }
 }
@@ -249,26 +249,26 @@ impl RolloutState {
 impl RolloutState {
     /// Adds a promotion. Forgets earlier promotions that started from the promoted version, so that
     /// the return to this version does not count as their revert.
-    pub(crate) fn add_promotion(&mut self, promotion: Promotion) {
+    pub fn add_promotion(&mut self, promotion: Promotion) {
         self.promotions.retain(|earlier| earlier.from != promotion.candidate.digest);
         self.promotions.push(promotion);
         drop_oldest(&mut self.promotions, MAX_REMEMBERED);
     }
 
     /// Removes and returns the promotions that are undone if the spec has the version `stable`.
-    pub(crate) fn undo_promotions_from(&mut self, stable: &Digest) -> Vec<Promotion> {
+    pub fn undo_promotions_from(&mut self, stable: &Digest) -> Vec<Promotion> {
         let (undone, others) = mem::take(&mut self.promotions).into_iter().partition(|it| it.from == *stable);
         self.promotions = others;
         undone
     }
 
     /// The candidate of a rollout, if the state still has it.
-    pub(crate) fn candidate_of(&self, rollout: &RolloutId) -> Option<&CandidateVersion> {
+    pub fn candidate_of(&self, rollout: &RolloutId) -> Option<&CandidateVersion> {
         self.candidates().find(|(id, _)| *id == rollout).map(|(_, candidate)| candidate)
     }
 
     /// The candidate in progress, the rejected ones, and the promoted ones.
-    pub(crate) fn candidates(&self) -> impl Iterator<Item = (&RolloutId, &CandidateVersion)> {
+    pub fn candidates(&self) -> impl Iterator<Item = (&RolloutId, &CandidateVersion)> {
         let active = self.active.iter().map(|active| (&active.id, &active.candidate));
         let rejected = self.rejected.iter().map(|rejected| (&rejected.rollout, &rejected.candidate));
         let promoted = self.promotions.iter().map(|promotion| (&promotion.rollout, &promotion.candidate));
@@ -276,13 +276,13 @@ impl RolloutState {
     }
 
     /// Whether a version is in progress or rejected, and its commit is not known.
-    pub(crate) fn lacks_commit_of(&self, version: &Digest) -> bool {
+    pub fn lacks_commit_of(&self, version: &Digest) -> bool {
         let active = self.active.iter().map(|active| &active.candidate);
         let mut all = active.chain(self.rejected.iter().map(|rejected| &rejected.candidate));
         all.any(|candidate| candidate.digest == *version && candidate.commit.is_none())
     }
 
-    pub(crate) fn add_commit_of(&mut self, version: &Digest, commit: &ReleaseCommit) {
+    pub fn add_commit_of(&mut self, version: &Digest, commit: &ReleaseCommit) {
         let active = self.active.iter_mut().map(|active| &mut active.candidate);
         let all = active.chain(self.rejected.iter_mut().map(|rejected| &mut rejected.candidate));
         for candidate in all.filter(|candidate| candidate.digest == *version) {
@@ -291,20 +291,20 @@ impl RolloutState {
     }
 
     /// Whether the candidate with this digest, as written, is settled.
-    pub(crate) fn is_settled(&self, candidate: Option<&Digest>) -> bool {
+    pub fn is_settled(&self, candidate: Option<&Digest>) -> bool {
         candidate.is_some() && self.settled.as_ref() == candidate
     }
 
-    pub(crate) fn set_settled(&mut self, candidate: Option<Digest>) {
+    pub fn set_settled(&mut self, candidate: Option<Digest>) {
         self.settled = candidate;
     }
 
     /// Whether the manifest has had this version of a PromptPack.
-    pub(crate) fn is_used(&self, pack: &str, version: &str) -> bool {
+    pub fn is_used(&self, pack: &str, version: &str) -> bool {
         self.used_versions.contains(&used_version(pack, version))
     }
 
-    pub(crate) fn note_used(&mut self, pack: &str, version: &str) {
+    pub fn note_used(&mut self, pack: &str, version: &str) {
         if !self.is_used(pack, version) {
             self.used_versions.push(used_version(pack, version));
             drop_oldest(&mut self.used_versions, MAX_REMEMBERED);
@@ -314,7 +314,7 @@ impl RolloutState {
     /// The part of the state that is also true in a new cluster. `None`: there is nothing. It never
     /// moves a rollout forward, because people who can push to the status branch can forge it. Of
     /// the pods of a version it has only a digest, because variables can be secret.
-    pub(crate) fn without_cluster(&self) -> Option<Self> {
+    pub fn without_cluster(&self) -> Option<Self> {
         let proven = self.proven.iter().map(|it| it.replaced_by(it.version.clone().without_values())).collect();
         let Self { started_rollouts, rejected, promotions, settled, used_versions, followed, .. } = self.clone();
         let state = Self {

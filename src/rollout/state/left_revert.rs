@@ -10,22 +10,22 @@ const OWN_VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// `status.pods.leftRevert` of an AgentRollout.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct LeftRevert {
+pub struct LeftRevert {
     /// The rollout that has rejected the version.
-    pub(crate) rollout: RolloutId,
+    pub rollout: RolloutId,
     /// The version of Serin. `None`: 0.6.0 or earlier.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) by: Option<String>,
+    pub by: Option<String>,
 }
 
 impl LeftRevert {
-    pub(crate) fn by_this_version(rollout: RolloutId) -> Self {
+    pub fn by_this_version(rollout: RolloutId) -> Self {
         Self { rollout, by: Some(OWN_VERSION.to_owned()) }
     }
 }
 
 impl RolloutState {
-    pub(crate) fn is_revert_left_by_other_version(&self) -> bool {
+    pub fn is_revert_left_by_other_version(&self) -> bool {
         self.pods.running.left_revert.as_ref().is_some_and(|left| left.by.as_deref() != Some(OWN_VERSION))
     }
 }

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 /// If several measurements have no value, the greatest error counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) enum MeasurementError {
+pub enum MeasurementError {
     /// The server has answered that it has no data, as it does without requests.
     NoData,
     /// A server, a judge or a template has failed. This says nothing about the app.
@@ -17,7 +17,7 @@ pub(crate) enum MeasurementError {
 
 impl MeasurementError {
     /// Whether users may get no answers either.
-    pub(crate) fn is_of_app(self) -> bool {
+    pub fn is_of_app(self) -> bool {
         matches!(self, Self::NeitherAnswers | Self::NoAnswer)
     }
 }

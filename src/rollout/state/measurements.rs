@@ -23,7 +23,7 @@ use crate::text::{inert, shorten};
 const MAX_QUERY: usize = 300;
 
 /// How many failed cases the history has of one metric.
-pub(crate) const MAX_FAILED_CASES: usize = 10;
+pub const MAX_FAILED_CASES: usize = 10;
 
 /// A version of a RolloutAnalysis. Each change of what it measures makes a new one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,57 +36,57 @@ pub struct TemplateVersion {
 }
 
 impl TemplateVersion {
-    pub(crate) fn of(template: &Object) -> Self {
+    pub fn of(template: &Object) -> Self {
         let content = json!([template.at("/spec"), template.annotation(CREDENTIALS_ANNOTATION)]);
         let uid = template.uid().unwrap_or_else(|| Uid::new(""));
         Self { uid, digest: short_hash(content.to_string().as_bytes()) }
     }
 
     /// A version that also changes with `content`.
-    pub(crate) fn with(self, content: impl Serialize) -> Self {
+    pub fn with(self, content: impl Serialize) -> Self {
         Self { digest: short_hash(json!([self.digest, content]).to_string().as_bytes()), ..self }
     }
 }
 
 /// A measurement with a value, and whether it met the condition of its metric.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct TakenMeasurement {
+pub struct TakenMeasurement {
     /// When it was requested.
-    pub(crate) at: Timestamp,
+    pub at: Timestamp,
     /// The value.
-    pub(crate) value: MetricValue,
+    pub value: MetricValue,
     /// Whether the value met the condition. With a `verdict`, whether the metric has not failed.
-    pub(crate) passed: bool,
+    pub passed: bool,
     /// What the server said about a doubtful result.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) warnings: Vec<String>,
+    pub warnings: Vec<String>,
     /// With a `verdict`, what all samples so far show.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) evidence: Option<Evidence>,
+    pub evidence: Option<Evidence>,
     /// The results of test conversations.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) cases: Option<TestedCases>,
+    pub cases: Option<TestedCases>,
     /// The result of `pairwise`. Stored data can lack it, so read it with [`PairwiseResult::of`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) pairwise: Option<PairwiseResult>,
+    pub pairwise: Option<PairwiseResult>,
     /// The cases with a miss, if the measurement has failed or waits for a person.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) transcripts: Vec<CaseTranscript>,
+    pub transcripts: Vec<CaseTranscript>,
 }
 
 impl TakenMeasurement {
     /// Whether it leaves the decision to a person.
-    pub(crate) fn is_held(&self) -> bool {
+    pub fn is_held(&self) -> bool {
         self.evidence.is_some_and(|evidence| evidence.standing == Standing::Held)
             || self.confirmation().and_then(Confirmation::held_case).is_some()
     }
 
-    pub(crate) fn confirmation(&self) -> Option<&Confirmation> {
+    pub fn confirmation(&self) -> Option<&Confirmation> {
         self.cases.as_ref()?.confirmation.as_deref()
     }
 
     /// The part that the cluster stores. Only the history has warnings and answers.
-    pub(crate) fn for_cluster(&self) -> Self {
+    pub fn for_cluster(&self) -> Self {
         Self {
             warnings: Vec::new(),
             transcripts: Vec::new(),
@@ -99,31 +99,31 @@ impl TakenMeasurement {
 
 /// The measurements of one metric.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct MetricRecord {
+pub struct MetricRecord {
     /// The name of the metric.
-    pub(crate) name: String,
+    pub name: String,
     /// The query or the URL.
-    pub(crate) query: String,
+    pub query: String,
     /// `successCondition`.
-    pub(crate) condition: String,
+    pub condition: String,
     /// How many measurements have passed.
-    pub(crate) passed: u32,
+    pub passed: u32,
     /// How many measurements have failed.
-    pub(crate) failed: u32,
+    pub failed: u32,
     /// The last measurements, oldest first.
-    pub(crate) last: Vec<TakenMeasurement>,
+    pub last: Vec<TakenMeasurement>,
 }
 
 impl MetricRecord {
     /// A metric without measurements. A long query is cut.
-    pub(crate) fn new(name: &str, query: &str, condition: &str) -> Self {
+    pub fn new(name: &str, query: &str, condition: &str) -> Self {
         let (name, condition) = (name.to_owned(), condition.to_owned());
         Self { name, query: shorten(query, MAX_QUERY), condition, passed: 0, failed: 0, last: Vec::new() }
     }
 
     /// Adds a measurement. Keeps only the last `max`, but counts all. A failed case stays only with
     /// the last measurement that has it.
-    pub(crate) fn add(&mut self, measurement: TakenMeasurement, max: usize) {
+    pub fn add(&mut self, measurement: TakenMeasurement, max: usize) {
         let count = if measurement.passed { &mut self.passed } else { &mut self.failed };
         *count = count.saturating_add(1);
         let earlier = self.last.iter_mut().filter_map(|taken| taken.cases.as_mut()?.confirmation.as_mut());
@@ -151,28 +151,28 @@ impl MetricRecord {
     }
 
     /// Whether it has results of `pairwise`. Without that field, only the condition shows it.
-    pub(crate) fn is_pairwise(&self) -> bool {
+    pub fn is_pairwise(&self) -> bool {
         self.last.iter().any(|taken| taken.pairwise.is_some()) || self.condition == NOT_WORSE
     }
 
     /// What all samples so far show, if the metric has a `verdict`.
-    pub(crate) fn evidence(&self) -> Option<Evidence> {
+    pub fn evidence(&self) -> Option<Evidence> {
         self.last.last()?.evidence
     }
 
     /// The last result of `confirm`.
-    pub(crate) fn confirmation(&self) -> Option<&Confirmation> {
+    pub fn confirmation(&self) -> Option<&Confirmation> {
         self.last.last()?.confirmation()
     }
 
     /// The last result of `compareResponses`.
-    pub(crate) fn response_changes(&self) -> Option<&ResponseChanges> {
+    pub fn response_changes(&self) -> Option<&ResponseChanges> {
         self.confirmation()?.changes.as_ref()
     }
 
     /// The failed cases behind the last value. With a verdict, these are the cases of all
     /// measurements. The cases of a [`PairwiseResult`] are not among them.
-    pub(crate) fn failed_cases(&self) -> impl Iterator<Item = &FailedCase> {
+    pub fn failed_cases(&self) -> impl Iterator<Item = &FailedCase> {
         let count = if self.is_pairwise() {
             0
         } else if self.evidence().is_some() {
@@ -185,7 +185,7 @@ impl MetricRecord {
 
     /// The samples or the cases behind the last value, for a status or a commit message.
     /// `of_stable` is the mean that they are compared with.
-    pub(crate) fn findings(&self, of_stable: Option<MetricValue>) -> Option<String> {
+    pub fn findings(&self, of_stable: Option<MetricValue>) -> Option<String> {
         if let Some(result) = PairwiseResult::of(self) {
             return Some(result.to_string());
         }
@@ -204,7 +204,7 @@ impl MetricRecord {
     }
 
     /// The measurements in numbers. `None` if there are none.
-    pub(crate) fn summary(&self, place: AnalysisPlace) -> Option<MetricSummary> {
+    pub fn summary(&self, place: AnalysisPlace) -> Option<MetricSummary> {
         let Self { name, condition, passed, failed, last, .. } = self;
         let (name, condition) = (name.clone(), condition.clone());
         let (step, last) = (place.to_stored(), last.last()?.value);
@@ -212,7 +212,7 @@ impl MetricRecord {
     }
 
     /// How many measurements were taken.
-    pub(crate) fn taken(&self) -> u32 {
+    pub fn taken(&self) -> u32 {
         self.passed.saturating_add(self.failed)
     }
 }

@@ -8,38 +8,38 @@
 //! `recorded` has the whole state. `known_versions` says what makes a version proven, rejected or
 //! promoted.
 
-pub(crate) mod active;
-pub(crate) mod background;
-pub(crate) mod candidates;
-pub(crate) mod cases;
-pub(crate) mod confirmation;
-pub(crate) mod delivery;
-pub(crate) mod excerpt;
-pub(crate) mod failure;
-pub(crate) mod check;
-pub(crate) mod followed;
-pub(crate) mod format;
-pub(crate) mod images;
-pub(crate) mod known_versions;
-pub(crate) mod left_revert;
-pub(crate) mod measurement_error;
-pub(crate) mod measurements;
-pub(crate) mod pairwise;
-pub(crate) mod pods;
-pub(crate) mod recorded;
-pub(crate) mod release_check;
-pub(crate) mod response_changes;
-pub(crate) mod releases;
-pub(crate) mod replaced;
-pub(crate) mod restart;
-pub(crate) mod routing;
-pub(crate) mod side_records;
-pub(crate) mod stability;
-pub(crate) mod stable_check;
+pub mod active;
+pub mod background;
+pub mod candidates;
+pub mod cases;
+pub mod confirmation;
+pub mod delivery;
+pub mod excerpt;
+pub mod failure;
+pub mod check;
+pub mod followed;
+pub mod format;
+pub mod images;
+pub mod known_versions;
+pub mod left_revert;
+pub mod measurement_error;
+pub mod measurements;
+pub mod pairwise;
+pub mod pods;
+pub mod recorded;
+pub mod release_check;
+pub mod response_changes;
+pub mod releases;
+pub mod replaced;
+pub mod restart;
+pub mod routing;
+pub mod side_records;
+pub mod stability;
+pub mod stable_check;
 mod suspension;
-pub(crate) mod transcript;
-pub(crate) mod unguarded;
-pub(crate) mod untold;
+pub mod transcript;
+pub mod unguarded;
+pub mod untold;
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -48,10 +48,7 @@ use serde_json::Value;
 use crate::decision::RollbackReason;
 use crate::ids::{Digest, RolloutId};
 
-pub use crate::released::candidates::{CandidateVersion, Promotion, RejectedCandidate};
-pub use crate::released::measurements::{AnalysisProgress, Phase, StepProgress};
-pub use crate::released::state::{ActiveRollout, RolloutState};
-pub(crate) use active::PhaseName;
+pub use active::PhaseName;
 pub use active::{AnalysisProblem, PodProgress, StepPosition};
 
 /// The routes of an agent.

@@ -18,30 +18,30 @@ use crate::api::{Evidence, Standing};
 use crate::ids::MetricValue;
 
 /// The condition of the record. No template can have it.
-pub(crate) const NOT_WORSE: &str = "not worse than stable";
+pub const NOT_WORSE: &str = "not worse than stable";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct PairwiseResult {
+pub struct PairwiseResult {
     #[serde(flatten)]
-    pub(crate) tally: PairTally,
+    pub tally: PairTally,
     /// `None` without a `verdict`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) standing: Option<Standing>,
+    pub standing: Option<Standing>,
     #[serde(flatten)]
-    pub(crate) findings: Box<PairFindings>,
+    pub findings: Box<PairFindings>,
     /// Some of the losses and wins, the worst first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) cases: Vec<ComparedCase>,
+    pub cases: Vec<ComparedCase>,
 }
 
 /// A case that the candidate has lost or won.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ComparedCase {
-    pub(crate) name: String,
-    pub(crate) outcome: PairOutcome,
+pub struct ComparedCase {
+    pub name: String,
+    pub outcome: PairOutcome,
     /// Only the history stores them, and a setting can turn that off.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) answers: Option<QuotedAnswers>,
+    pub answers: Option<QuotedAnswers>,
 }
 
 impl fmt::Display for PairwiseResult {
@@ -67,32 +67,32 @@ impl fmt::Display for PairwiseResult {
 }
 
 impl PairwiseResult {
-    pub(crate) fn is_worse(&self) -> bool {
+    pub fn is_worse(&self) -> bool {
         self.standing.map_or_else(|| self.tally.is_worse(), |standing| standing == Standing::Failed)
     }
 
     /// Whether it fails a metric with this `verdict`.
-    pub(crate) fn fails(&self, verdict: Option<SequentialTest>) -> bool {
+    pub fn fails(&self, verdict: Option<SequentialTest>) -> bool {
         verdict
             .zip(self.standing)
             .map_or_else(|| self.is_worse(), |(test, standing)| test.0.on_undecided.fails(standing))
     }
 
     /// The cases without those that got one and the same answer.
-    pub(crate) fn informative(&self) -> PairTally {
+    pub fn informative(&self) -> PairTally {
         self.tally.without_ties(self.findings.ties(TieReason::Repeated))
     }
 
     /// What the sign test could have found.
-    pub(crate) fn detectable_percent(&self) -> Option<u32> {
+    pub fn detectable_percent(&self) -> Option<u32> {
         self.informative().detectable_percent()
     }
 
-    pub(crate) fn token_ratio(&self) -> Option<MetricValue> {
+    pub fn token_ratio(&self) -> Option<MetricValue> {
         self.findings.mean_tokens?.ratio()
     }
 
-    pub(crate) fn to_measurement(&self, at: Timestamp, verdict: Option<SequentialTest>) -> TakenMeasurement {
+    pub fn to_measurement(&self, at: Timestamp, verdict: Option<SequentialTest>) -> TakenMeasurement {
         let mut stored = self.clone();
         stored.cases.truncate(MAX_FAILED_CASES);
         TakenMeasurement {
@@ -115,7 +115,7 @@ impl PairwiseResult {
     ///
     /// A decoded result never enters the record. Serin would otherwise write it again and again to
     /// an object whose CRD prunes it.
-    pub(crate) fn of(record: &MetricRecord) -> Option<Self> {
+    pub fn of(record: &MetricRecord) -> Option<Self> {
         let taken = record.last.last()?;
         let result = match &taken.pairwise {
             Some(result) => result.clone(),
@@ -177,22 +177,22 @@ impl PairwiseResult {
     }
 
     /// The losses that a message has room for.
-    pub(crate) fn into_worst(self) -> impl Iterator<Item = ComparedCase> {
+    pub fn into_worst(self) -> impl Iterator<Item = ComparedCase> {
         self.cases.into_iter().filter(ComparedCase::is_lost).take(MAX_NAMED)
     }
 }
 
 impl ComparedCase {
-    pub(crate) fn is_lost(&self) -> bool {
+    pub fn is_lost(&self) -> bool {
         self.outcome == PairOutcome::Loss
     }
 
-    pub(crate) fn winner(&self) -> &'static str {
+    pub fn winner(&self) -> &'static str {
         if self.is_lost() { "stable is better" } else { "the candidate is better" }
     }
 
     /// The message, the answers of stable and of the candidate, and the reason, if they are quoted.
-    pub(crate) fn texts(&self) -> Option<[&str; 4]> {
+    pub fn texts(&self) -> Option<[&str; 4]> {
         let QuotedAnswers { message, candidate, stable, judge } = self.answers.as_ref()?;
         let [stable, candidate] = [stable, candidate].map(|it| it.as_deref().unwrap_or("(no answer)"));
         Some([message, stable, candidate, judge.as_deref().unwrap_or_default()])

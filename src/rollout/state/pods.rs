@@ -22,139 +22,139 @@ use crate::rollout::state::unguarded::UnguardedCases;
 /// What Serin remembers about the pods of an agent, grouped by lifetime. The JSON has no groups.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub(crate) struct PodRecord {
+pub struct PodRecord {
     #[serde(flatten)]
-    pub(crate) timers: StepTimers,
+    pub timers: StepTimers,
     #[serde(flatten)]
-    pub(crate) failures: PodFailures,
+    pub failures: PodFailures,
     #[serde(flatten)]
-    pub(crate) placement: PodPlacement,
+    pub placement: PodPlacement,
     #[serde(flatten)]
-    pub(crate) running: RunningVersion,
+    pub running: RunningVersion,
     /// Since when a rollback waits for pods of stable.
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) rollback_waits_since: Option<Timestamp>,
+    pub rollback_waits_since: Option<Timestamp>,
     /// How many pods of the agent fit into a quota that has refused more.
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) room: Option<u32>,
+    pub room: Option<u32>,
     /// It is not only about pods, but the CRD of 0.6.0 would prune it anywhere else.
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) standstill: Option<Standstill>,
+    pub standstill: Option<Standstill>,
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) inherited: Option<InheritedPods>,
+    pub inherited: Option<InheritedPods>,
 }
 
 /// A wait that has a deadline, and the last progress in it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Standstill {
-    pub(crate) since: Timestamp,
+pub struct Standstill {
+    pub since: Timestamp,
     /// The available stable pods with the version in the spec.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) stable_pods: u32,
+    pub stable_pods: u32,
     #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) candidate_pods: u32,
+    pub candidate_pods: u32,
 }
 
 /// The canary Deployment still has pods of the rollout that this one has replaced.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub(crate) struct InheritedPods {
+pub struct InheritedPods {
     /// Whether their version has failed, so that any stable pod is better.
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) is_rejected: bool,
+    pub is_rejected: bool,
     /// How many of them stay, after one has made room in a quota.
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) at_most: Option<u32>,
+    pub at_most: Option<u32>,
 }
 
 /// The timers of one run through the steps. They start anew if the rollout starts again.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub(crate) struct StepTimers {
+pub struct StepTimers {
     /// Since when the current pause does not count, because its weight is not delivered.
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) pause_stopped: Stopped,
+    pub pause_stopped: Stopped,
     /// Since when the progress deadline does not count, because the fault is not the candidate's.
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) deadline_stopped: Stopped,
+    pub deadline_stopped: Stopped,
     /// When the candidate fails before its progress deadline, if its pods stay broken. It is only
     /// shown, and no decision reads it.
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) fails_at: Option<Timestamp>,
+    pub fails_at: Option<Timestamp>,
     /// What has become of the traffic of a candidate that could not be measured.
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) unmeasured: Option<Unmeasured>,
+    pub unmeasured: Option<Unmeasured>,
     /// Why the current step has no value, if the app gives no answers.
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) app_error: Option<MeasurementError>,
+    pub app_error: Option<MeasurementError>,
     /// Since when all timers are stopped, because the agent is suspended.
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) suspended: Stopped,
+    pub suspended: Stopped,
     /// The end of the last suspension. Times that Kubernetes has recorded count from then.
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) unsuspended_at: Option<Timestamp>,
+    pub unsuspended_at: Option<Timestamp>,
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) failure: Option<Box<HeldFailure>>,
+    pub failure: Option<Box<HeldFailure>>,
 }
 
 /// The failures of pods. They count until the promotion or the rollback begins.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub(crate) struct PodFailures {
+pub struct PodFailures {
     /// The failures of the candidate's pods during its steps.
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) candidate: Stability,
+    pub candidate: Stability,
     /// The failures of stable's pods during the steps.
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) stable: Stability,
+    pub stable: Stability,
 }
 
 /// How new pods join the agent. It lasts to the end of a promotion, or the start of a rollback.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub(crate) struct PodPlacement {
+pub struct PodPlacement {
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) exposure: Option<Exposure>,
+    pub exposure: Option<Exposure>,
     /// Whether the cluster has had no capacity for an extra pod during this rollout.
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) cannot_surge: bool,
+    pub cannot_surge: bool,
 }
 
 /// What Serin knows about the running version. It outlasts rollouts.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub(crate) struct RunningVersion {
+pub struct RunningVersion {
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) images: ImageRecord,
+    pub images: ImageRecord,
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) stable_check: Option<Box<StableCheck>>,
+    pub stable_check: Option<Box<StableCheck>>,
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) first_test: Option<Box<CheckRecord>>,
+    pub first_test: Option<Box<CheckRecord>>,
     /// The same after a rollback. It also ends when a rollout starts.
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) retest: Option<Box<CheckRecord>>,
+    pub retest: Option<Box<CheckRecord>>,
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) stand_in: Option<StandIn>,
+    pub stand_in: Option<StandIn>,
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) versions: Vec<KeptVersion>,
+    pub versions: Vec<KeptVersion>,
     /// It ends with the rejection, or when the Deployment gets another version.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) left_revert: Option<LeftRevert>,
+    pub left_revert: Option<LeftRevert>,
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) original: Option<OriginalIdentity>,
+    pub original: Option<OriginalIdentity>,
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) release_check: Option<Box<ReleaseCheck>>,
+    pub release_check: Option<Box<ReleaseCheck>>,
     /// It is only shown, and no decision reads it.
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) unguarded: Option<UnguardedCases>,
+    pub unguarded: Option<UnguardedCases>,
     /// Whether stable may still have pods of a promotion that was reverted or replaced.
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) is_restoring: bool,
+    pub is_restoring: bool,
 }
 
 impl RunningVersion {
-    pub(crate) fn check(&self, cause: CheckCause) -> Option<&CheckRecord> {
+    pub fn check(&self, cause: CheckCause) -> Option<&CheckRecord> {
         match cause {
             CheckCause::FirstVersion => self.first_test.as_deref(),
             CheckCause::Rollback => self.retest.as_deref(),
@@ -163,7 +163,7 @@ impl RunningVersion {
         }
     }
 
-    pub(crate) fn check_mut(&mut self, cause: CheckCause) -> Option<&mut CheckRecord> {
+    pub fn check_mut(&mut self, cause: CheckCause) -> Option<&mut CheckRecord> {
         match cause {
             CheckCause::FirstVersion => self.first_test.as_deref_mut(),
             CheckCause::Rollback => self.retest.as_deref_mut(),
@@ -176,19 +176,19 @@ impl RunningVersion {
 /// When a candidate that was isolated has joined the Service.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub(crate) struct Exposure {
+pub struct Exposure {
     /// `None`: it is still isolated.
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) since: Option<Timestamp>,
+    pub since: Option<Timestamp>,
     /// When Serin has restarted its pods, so that they get readiness gates.
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) restarted_at: Option<Timestamp>,
+    pub restarted_at: Option<Timestamp>,
 }
 
 /// The traffic of a candidate whose analysis has had no value for the progress deadline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "traffic", rename_all = "camelCase", rename_all_fields = "camelCase")]
-pub(crate) enum Unmeasured {
+pub enum Unmeasured {
     /// The candidate has none, because of an error. Ends when the servers answer.
     Withheld,
     /// The candidate has none, because the servers have no data. Ends with a value, or at `until`.
@@ -199,32 +199,32 @@ pub(crate) enum Unmeasured {
 
 impl PodRecord {
     /// The failures of the candidate's pods, if there were several.
-    pub(crate) fn repeated_failures(&self) -> Option<&Instability> {
+    pub fn repeated_failures(&self) -> Option<&Instability> {
         self.failures.candidate.instability.as_ref().filter(|instability| instability.is_repeated())
     }
 
     /// Whether the candidate has no traffic because it cannot be measured.
-    pub(crate) fn withholds_traffic(&self) -> bool {
+    pub fn withholds_traffic(&self) -> bool {
         matches!(self.timers.unmeasured, Some(Unmeasured::Withheld | Unmeasured::Suspended { .. }))
     }
 }
 
 /// Since when a timer has been stopped. `None`: it runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Stopped(pub(super) Option<Timestamp>);
+pub struct Stopped(pub(super) Option<Timestamp>);
 
 impl Stopped {
-    pub(crate) fn is_stopped(self) -> bool {
+    pub fn is_stopped(self) -> bool {
         self.0.is_some()
     }
 
     /// Stops the timer, if it runs.
-    pub(crate) fn stop(&mut self, now: Timestamp) {
+    pub fn stop(&mut self, now: Timestamp) {
         self.0.get_or_insert(now);
     }
 
     /// Lets the timer run. Returns how long it was stopped, if it was.
-    pub(crate) fn resume(&mut self, now: Timestamp) -> Option<SignedDuration> {
+    pub fn resume(&mut self, now: Timestamp) -> Option<SignedDuration> {
         self.0.take().map(|since| elapsed(since, now))
     }
 }

@@ -21,80 +21,80 @@ use crate::object::Object;
 use crate::rollout::state::candidates::{Promotion, RejectedCandidate};
 
 /// The message after a newer release. Other setups keep the text that their timelines expect.
-pub(crate) const REPLACED: &str = "replaced by a newer release";
+pub const REPLACED: &str = "replaced by a newer release";
 
 /// `status` of an AgentRollout.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub(crate) struct RolloutState {
+pub struct RolloutState {
     /// How many rollouts have started. Part of their ids, which makes them unique.
-    pub(crate) started_rollouts: u64,
+    pub started_rollouts: u64,
     /// The last version that stable ran with all its pods available.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) stable: Option<StableVersion>,
+    pub stable: Option<StableVersion>,
     /// The versions that stable has proven: the one from before, and the current one. An edit to
     /// any other can be rolled out (`on_edit`).
     #[serde(skip_serializing_if = "Vec::is_empty", serialize_with = "with_sorted_keys")]
-    pub(crate) proven: Vec<ProvenVersion>,
+    pub proven: Vec<ProvenVersion>,
     /// The rollout in progress.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) active: Option<ActiveRollout>,
+    pub active: Option<ActiveRollout>,
     /// The measurements of its `backgroundAnalysis`, from the first traffic on.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) background: Option<BackgroundProgress>,
+    pub background: Option<BackgroundProgress>,
     /// Candidates that do not start again, oldest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) rejected: Vec<RejectedCandidate>,
+    pub rejected: Vec<RejectedCandidate>,
     /// The last promotions, oldest first. Removed when the spec has the version from before again.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) promotions: Vec<Promotion>,
+    pub promotions: Vec<Promotion>,
     /// The digest, as written, of a candidate that has equaled the spec. It does not start while it
     /// stays in the manifest.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) settled: Option<Digest>,
+    pub settled: Option<Digest>,
     /// The versions that the manifest of an agent with a trigger has had, such as `support 1.0.0`,
     /// oldest first. The trigger sets none of them again.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub used_versions: Vec<String>,
     /// How the last rollout ended.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) last_result: Option<RolloutResult>,
+    pub last_result: Option<RolloutResult>,
     /// The outcomes that a recipient of notifications or the git host lacks, oldest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) untold: Vec<UntoldOutcome>,
+    pub untold: Vec<UntoldOutcome>,
     /// A hash of the routes of the agent, and when Serin first saw it.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) routes: Option<ObservedRoutes>,
+    pub routes: Option<ObservedRoutes>,
     /// The load balancer of the user that `stickySession` has replaced.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) load_balancer: Option<ReplacedLoadBalancer>,
+    pub load_balancer: Option<ReplacedLoadBalancer>,
     /// The failures of pods, and the timers that depend on pods.
     #[serde(skip_serializing_if = "is_default", deserialize_with = "or_default")]
-    pub(crate) pods: PodRecord,
+    pub pods: PodRecord,
     /// What the proxies have objected to during the rollout.
     #[serde(rename = "gateway", skip_serializing_if = "is_default", deserialize_with = "or_default")]
-    pub(crate) objections: RouteRecord,
+    pub objections: RouteRecord,
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "or_default")]
-    pub(crate) followed: Option<Box<DeployRecord>>,
+    pub followed: Option<Box<DeployRecord>>,
 }
 
 impl RolloutState {
     /// Reads the state of `agent` from its AgentRollout.
-    pub(crate) fn read(agent: &Object, agent_rollout: Option<&Object>) -> Self {
+    pub fn read(agent: &Object, agent_rollout: Option<&Object>) -> Self {
         Self::read_or(agent, agent_rollout, &Self::default())
     }
 
     /// Like [`Self::read`]. Without a state that can be read, it is `remembered`.
-    pub(crate) fn read_or(agent: &Object, agent_rollout: Option<&Object>, remembered: &Self) -> Self {
+    pub fn read_or(agent: &Object, agent_rollout: Option<&Object>, remembered: &Self) -> Self {
         recorded_state(agent, agent_rollout).unwrap_or_else(|| remembered.clone())
     }
 
     /// This state with the observations in `other`. No decision waits until they are recorded.
-    pub(crate) fn with_observations_of(&self, other: &Self) -> Self {
+    pub fn with_observations_of(&self, other: &Self) -> Self {
         Self { pods: other.pods.clone(), objections: other.objections.clone(), ..self.clone() }
     }
 
-    pub(crate) fn phase_name(&self) -> PhaseName {
+    pub fn phase_name(&self) -> PhaseName {
         match self.active.as_ref().map(|rollout| &rollout.phase) {
             None => PhaseName::Idle,
             Some(Phase::Stepping(_)) => PhaseName::Stepping,
@@ -105,22 +105,22 @@ impl RolloutState {
     }
 
     /// The id of the rollout in progress.
-    pub(crate) fn rollout(&self) -> Option<&RolloutId> {
+    pub fn rollout(&self) -> Option<&RolloutId> {
         self.active.as_ref().map(|rollout| &rollout.id)
     }
 
     /// The routing of the rollout in progress.
-    pub(crate) fn routing(&self) -> Option<&Routing> {
+    pub fn routing(&self) -> Option<&Routing> {
         self.active.as_ref().map(|rollout| &rollout.routing)
     }
 
     /// The last pack version that stable ran with all its pods available.
-    pub(crate) fn stable_version(&self) -> Option<&str> {
+    pub fn stable_version(&self) -> Option<&str> {
         self.stable.as_ref()?.version.as_deref()
     }
 
     /// The beginning of `status.rollout.message` after a rollout.
-    pub(crate) fn last_summary(&self) -> Option<String> {
+    pub fn last_summary(&self) -> Option<String> {
         let RolloutResult { rollout, rolled_back, detail, .. } = self.last_result.as_ref()?;
         Some(match rolled_back {
             None => "promoted".to_owned(),
@@ -138,18 +138,18 @@ impl RolloutState {
     }
 
     /// The version of the candidate in progress.
-    pub(crate) fn candidate_version(&self) -> Option<&str> {
+    pub fn candidate_version(&self) -> Option<&str> {
         self.active.as_ref().map(|rollout| rollout.candidate.version.as_str())
     }
 
     /// The status to write: the state, and a summary for `kubectl get` that Serin never reads.
-    pub(crate) fn to_status(&self) -> Value {
+    pub fn to_status(&self) -> Value {
         let mut status = serde_json::to_value(self).expect("the state has only string keys");
         status["summary"] = self.summary();
         status
     }
 
-    pub(crate) fn summary(&self) -> Value {
+    pub fn summary(&self) -> Value {
         let mut summary = json!({"phase": self.phase_name().to_string()});
         let Some(rollout) = &self.active else {
             if let Some(last) = &self.last_result {
@@ -173,7 +173,7 @@ impl RolloutState {
 
     /// The commits that the state refers to. The engine needs to know which of them are ancestors
     /// of the newest commit.
-    pub(crate) fn commits(&self) -> impl Iterator<Item = &CommitSha> {
+    pub fn commits(&self) -> impl Iterator<Item = &CommitSha> {
         let awaited = match self.active.as_ref().map(|rollout| &rollout.phase) {
             Some(Phase::AwaitingPromotion { commit, .. }) => commit.as_ref(),
             _ => None,
@@ -183,7 +183,7 @@ impl RolloutState {
 
     /// The rollouts for which the engine needs to know whether their candidate was removed, each
     /// with the commit after which to search. `ancestors` are those of the newest commit.
-    pub(crate) fn searches_for_removal(&self, ancestors: &BTreeSet<CommitSha>) -> Vec<(&RolloutId, &CommitSha)> {
+    pub fn searches_for_removal(&self, ancestors: &BTreeSet<CommitSha>) -> Vec<(&RolloutId, &CommitSha)> {
         self.rejected
             .iter()
             // A force push may have undone the removal that is known.
@@ -202,7 +202,7 @@ impl RolloutState {
     }
 
     /// All measurements of `rollout`, with those of its background analysis.
-    pub(crate) fn measurements_of(&self, rollout: &ActiveRollout) -> Vec<MetricSummary> {
+    pub fn measurements_of(&self, rollout: &ActiveRollout) -> Vec<MetricSummary> {
         let background = self.background.iter().flat_map(BackgroundProgress::records);
         let mut all = rollout.all_metrics();
         all.extend(background.filter_map(|record| record.summary(AnalysisPlace::Background)));
@@ -212,7 +212,7 @@ impl RolloutState {
 
 /// The state that the AgentRollout of `agent` has. `None` if no state was written yet. One that
 /// cannot be read counts as lost, for example after a downgrade of Serin.
-pub(crate) fn recorded_state(agent: &Object, agent_rollout: Option<&Object>) -> Option<RolloutState> {
+pub fn recorded_state(agent: &Object, agent_rollout: Option<&Object>) -> Option<RolloutState> {
     let status = agent_rollout.filter(|object| belongs_to(object, agent))?.at("/status")?;
     let mut state = RolloutState::deserialize(status).ok()?;
     state.leave_in_place_with(agent);
@@ -222,7 +222,7 @@ pub(crate) fn recorded_state(agent: &Object, agent_rollout: Option<&Object>) -> 
 
 /// Whether `agent` owns this AgentRollout. It may also be a copy, or that of a deleted agent with
 /// the same name.
-pub(crate) fn belongs_to(agent_rollout: &Object, agent: &Object) -> bool {
+pub fn belongs_to(agent_rollout: &Object, agent: &Object) -> bool {
     !agent_rollout.is_terminating() && agent.uid().is_some_and(|uid| agent_rollout.is_controlled_by(&uid))
 }
 

@@ -9,7 +9,7 @@ use crate::api::Version;
 use crate::ids::{CommitSha, Digest};
 
 /// Each adds about 150 bytes to each write of the status.
-pub(crate) const MAX_REPLACED: usize = 50;
+pub const MAX_REPLACED: usize = 50;
 
 /// Each adds a pod template to the status, and keeps the copies of its ConfigMaps.
 const MAX_KEPT_VERSIONS: usize = 5;
@@ -17,45 +17,45 @@ const MAX_KEPT_VERSIONS: usize = 5;
 /// A release that git still builds on.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct ReplacedRelease {
-    pub(crate) digest: Digest,
+pub struct ReplacedRelease {
+    pub digest: Digest,
     /// It is from this commit or an earlier one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) origin: Option<CommitSha>,
+    pub origin: Option<CommitSha>,
     /// The commits that it has added, newest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) commits: Vec<CommitSha>,
-    pub(crate) passed_steps: usize,
+    pub commits: Vec<CommitSha>,
+    pub passed_steps: usize,
 }
 
 /// The values of a release that has passed a step. They can be secret, so git does not get them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct KeptVersion {
-    pub(crate) digest: Digest,
+pub struct KeptVersion {
+    pub digest: Digest,
     #[serde(serialize_with = "with_sorted_keys")]
-    pub(crate) version: Version,
+    pub version: Version,
 }
 
 /// A commit that has changed both the app and its tests.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct ChangedTests {
-    pub(crate) commit: CommitSha,
+pub struct ChangedTests {
+    pub commit: CommitSha,
     /// A hash of the tests. The record ends with another one, or when the commit is promoted.
-    pub(crate) digest: String,
+    pub digest: String,
     /// Whether git has undone its change of the app.
-    pub(crate) is_reverted: bool,
+    pub is_reverted: bool,
 }
 
 impl DeployRecord {
     /// This record for a search that ends at the `base` instead of stable.
-    pub(crate) fn since(&self, base: &ReplacedRelease) -> Self {
+    pub fn since(&self, base: &ReplacedRelease) -> Self {
         let origin = base.origin.clone().or_else(|| self.stable.origin.clone());
         Self { stable: StableCommits { origin, ..self.stable.clone() }, ..self.clone() }
     }
 
     /// The known commits that stable lacks, newest first.
-    pub(crate) fn unpromoted_commits(&self) -> Vec<&CommitSha> {
+    pub fn unpromoted_commits(&self) -> Vec<&CommitSha> {
         let own = self.version.iter().flat_map(|version| &version.commits);
         let mut commits = Vec::new();
         for commit in own.chain(self.replaced.iter().rev().flat_map(|release| &release.commits)) {
@@ -69,7 +69,7 @@ impl DeployRecord {
 
 impl RolloutState {
     /// Notes how far the rollout of the live `candidate` has come.
-    pub(crate) fn note_passed_steps(&mut self, candidate: Option<KeptVersion>) {
+    pub fn note_passed_steps(&mut self, candidate: Option<KeptVersion>) {
         let Some(record) = &mut self.followed else { return };
         let kept = &mut self.pods.running.versions;
         let is_live = |digest: &Digest| candidate.as_ref().is_some_and(|candidate| candidate.digest == *digest);
@@ -90,12 +90,12 @@ impl RolloutState {
         }
     }
 
-    pub(crate) fn version_of(&self, release: &ReplacedRelease) -> Option<&Version> {
+    pub fn version_of(&self, release: &ReplacedRelease) -> Option<&Version> {
         self.pods.running.versions.iter().find(|kept| kept.digest == release.digest).map(|kept| &kept.version)
     }
 
     /// The versions that a rollback can return to.
-    pub(crate) fn earlier_versions(&self) -> Vec<Version> {
+    pub fn earlier_versions(&self) -> Vec<Version> {
         let mut versions = self.proven_versions();
         versions.extend(self.pods.running.versions.iter().map(|kept| kept.version.clone()));
         versions

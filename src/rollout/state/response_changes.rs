@@ -18,23 +18,23 @@ const SHORTER: f64 = 0.67;
 
 /// The first tries of the cases that both versions have answered.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ResponseChanges {
-    pub(crate) cases: u32,
+pub struct ResponseChanges {
+    pub cases: u32,
     /// The means for one case.
-    pub(crate) characters: VersionSizes,
-    pub(crate) milliseconds: VersionSizes,
+    pub characters: VersionSizes,
+    pub milliseconds: VersionSizes,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) tokens: Option<VersionSizes>,
+    pub tokens: Option<VersionSizes>,
     /// The number of cases with each part that only one version has.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) parts: Vec<PartSizes>,
+    pub parts: Vec<PartSizes>,
     /// The number of items in all cases, for each list that has become shorter or longer.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) lists: Vec<PartSizes>,
+    pub lists: Vec<PartSizes>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct PartSizes {
+pub struct PartSizes {
     #[serde(flatten)]
     part: ResponsePart,
     #[serde(flatten)]
@@ -43,21 +43,21 @@ pub(crate) struct PartSizes {
 
 /// What both versions have responded in one case.
 #[derive(Clone, Copy)]
-pub(crate) struct ComparedResponses<'a> {
-    pub(crate) candidate: &'a ResponseTraits,
-    pub(crate) stable: &'a ResponseTraits,
+pub struct ComparedResponses<'a> {
+    pub candidate: &'a ResponseTraits,
+    pub stable: &'a ResponseTraits,
 }
 
 /// A line of the table.
-pub(crate) struct ChangeRow {
-    pub(crate) what: String,
-    pub(crate) stable: String,
-    pub(crate) candidate: String,
+pub struct ChangeRow {
+    pub what: String,
+    pub stable: String,
+    pub candidate: String,
 }
 
 impl ResponseChanges {
     /// `None` without a case. `is_known` says which parts both versions would show.
-    pub(crate) fn of(cases: &[ComparedResponses<'_>], is_known: impl Fn(&ResponsePart) -> bool) -> Option<Self> {
+    pub fn of(cases: &[ComparedResponses<'_>], is_known: impl Fn(&ResponsePart) -> bool) -> Option<Self> {
         let mean = |size: fn(&ResponseTraits) -> Option<u32>| {
             let sizes = |case: &ComparedResponses<'_>| {
                 Some(VersionSizes { candidate: size(case.candidate)?, stable: size(case.stable)? })
@@ -89,7 +89,7 @@ impl ResponseChanges {
         })
     }
 
-    pub(crate) fn rows(&self) -> Vec<ChangeRow> {
+    pub fn rows(&self) -> Vec<ChangeRow> {
         let row = |what: &str, sizes: VersionSizes, cell: &dyn Fn(u32) -> String| ChangeRow {
             what: what.to_owned(),
             stable: cell(sizes.stable),

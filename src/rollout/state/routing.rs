@@ -22,7 +22,7 @@ pub struct Replicas {
 /// How a rollout splits the traffic.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "StoredRouting", into = "StoredRouting")]
-pub(crate) enum Routing {
+pub enum Routing {
     /// The spec has no `trafficRouting`, so weights have no effect.
     Unrouted,
     /// The ratio of pods is the weight.
@@ -34,30 +34,30 @@ pub(crate) enum Routing {
 /// The routes of a rollout. If they change, the rollout is rolled back and starts again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Routes {
+pub struct Routes {
     /// The value of `status.rollout.trafficRoutingMode`.
     mode: String,
     /// What the router needs to find its objects again, after the spec has changed.
     #[serde(default, skip_serializing_if = "Value::is_null")]
     settings: Value,
-    pub(crate) bypasses_service: bool,
+    pub bypasses_service: bool,
 }
 
 impl Routing {
     /// The routes of a mode, with its settings.
-    pub(crate) fn routes(mode: &str, settings: impl Serialize) -> Self {
+    pub fn routes(mode: &str, settings: impl Serialize) -> Self {
         Self::Routes(Routes { mode: mode.to_owned(), settings: json!(settings), bypasses_service: false })
     }
 
     /// The settings of the routes, if they have this mode.
-    pub(crate) fn settings<T: DeserializeOwned>(&self, mode: &str) -> Option<T> {
+    pub fn settings<T: DeserializeOwned>(&self, mode: &str) -> Option<T> {
         let Self::Routes(routes) = self else { return None };
         (routes.mode == mode).then(|| T::deserialize(&routes.settings).ok())?
     }
 
     /// How many pods each version needs for `weight`, if the agent has `total` pods. `weight` is
     /// `None` before the first `setWeight`.
-    pub(crate) fn replicas(&self, total: u32, weight: Option<Weight>) -> Replicas {
+    pub fn replicas(&self, total: u32, weight: Option<Weight>) -> Replicas {
         // The candidate of an agent with zero pods still needs one to be tried.
         let pods = total.max(1);
         match (self, weight) {
@@ -74,7 +74,7 @@ impl Routing {
     }
 
     /// The value of `status.rollout.trafficRoutingMode`.
-    pub(crate) fn mode(&self) -> Option<&str> {
+    pub fn mode(&self) -> Option<&str> {
         match self {
             Self::Routes(routes) => Some(&routes.mode),
             Self::ReplicaWeighted => Some("replicaWeighted"),
@@ -82,18 +82,18 @@ impl Routing {
         }
     }
 
-    pub(crate) fn has_routes(&self) -> bool {
+    pub fn has_routes(&self) -> bool {
         matches!(self, Self::Routes(_))
     }
 
     /// Whether traffic reaches the candidate without the Service of the agent. That Service then
     /// selects only stable.
-    pub(crate) fn bypasses_service(&self) -> bool {
+    pub fn bypasses_service(&self) -> bool {
         matches!(self, Self::Routes(Routes { bypasses_service: true, .. }))
     }
 
     /// The candidate's share while the routes are missing. `None`: the Service reaches all pods.
-    pub(crate) fn weight_without_routes(&self) -> Option<Weight> {
+    pub fn weight_without_routes(&self) -> Option<Weight> {
         self.bypasses_service().then_some(Weight::ZERO)
     }
 }
@@ -140,21 +140,21 @@ impl From<Routing> for StoredRouting {
 /// The objections of proxies to the routes during a rollout. Empty for healthy routes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct RouteRecord {
+pub struct RouteRecord {
     /// The objections that the route has without a split.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) known: Vec<String>,
+    pub known: Vec<String>,
     /// If set, the routes stay without a split, so that stable has all traffic.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) refusal: Option<RefusedSplit>,
+    pub refusal: Option<RefusedSplit>,
 }
 
 /// An objection that came with a split.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct RefusedSplit {
+pub struct RefusedSplit {
     /// A hash of the rollout and of all that the split depends on, except for the weight.
-    pub(crate) routing: String,
-    pub(crate) objection: String,
+    pub routing: String,
+    pub objection: String,
 }
 
 #[cfg(test)]

@@ -13,7 +13,7 @@ use crate::rollout::state::pairwise::PairwiseResult;
 
 /// A record beside that of a metric.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum SideRecord {
+pub enum SideRecord {
     /// The share of the cases with `required` that pass.
     RequiredCases,
     /// With `confirm`, the number of regressions. It exists only after one was found.
@@ -29,7 +29,7 @@ pub(crate) enum SideRecord {
 
 impl SideRecord {
     /// Its name beside the metric `metric`.
-    pub(crate) fn name(self, metric: &str) -> String {
+    pub fn name(self, metric: &str) -> String {
         match self {
             Self::RequiredCases => format!("{metric} (required cases)"),
             Self::Regressions => format!("{metric} (regressions)"),
@@ -42,8 +42,8 @@ impl SideRecord {
 
 /// All records of one metric.
 #[derive(Clone, Copy)]
-pub(crate) struct MetricRecords<'a> {
-    pub(crate) own: &'a MetricRecord,
+pub struct MetricRecords<'a> {
+    pub own: &'a MetricRecord,
     required: Option<&'a MetricRecord>,
     regressions: Option<&'a MetricRecord>,
     stable: Option<&'a MetricRecord>,
@@ -53,7 +53,7 @@ pub(crate) struct MetricRecords<'a> {
 
 impl<'a> MetricRecords<'a> {
     /// `own`, with its side records among `all`.
-    pub(crate) fn of(own: &'a MetricRecord, all: impl IntoIterator<Item = &'a MetricRecord> + Clone) -> Self {
+    pub fn of(own: &'a MetricRecord, all: impl IntoIterator<Item = &'a MetricRecord> + Clone) -> Self {
         let find = |side: SideRecord| {
             let name = side.name(&own.name);
             all.clone().into_iter().find(|record| record.name == name)
@@ -70,28 +70,28 @@ impl<'a> MetricRecords<'a> {
     }
 
     /// Whether a required case has failed in the last measurement that had one.
-    pub(crate) fn has_failed_required_case(self) -> bool {
+    pub fn has_failed_required_case(self) -> bool {
         self.required.is_some_and(has_just_failed)
     }
 
-    pub(crate) fn has_regression(self) -> bool {
+    pub fn has_regression(self) -> bool {
         self.regressions.is_some_and(has_just_failed)
     }
 
-    pub(crate) fn has_lost_pairwise(self) -> bool {
+    pub fn has_lost_pairwise(self) -> bool {
         self.pairwise.is_some_and(has_just_failed)
     }
 
-    pub(crate) fn exceeds_token_ratio(self) -> bool {
+    pub fn exceeds_token_ratio(self) -> bool {
         self.token_ratio.is_some_and(has_just_failed)
     }
 
-    pub(crate) fn pairwise(self) -> Option<PairwiseResult> {
+    pub fn pairwise(self) -> Option<PairwiseResult> {
         PairwiseResult::of(self.pairwise?)
     }
 
     /// The side record that fails the metric, whatever its value and `failureLimit` are.
-    pub(crate) fn failed_side(self) -> Option<&'a MetricRecord> {
+    pub fn failed_side(self) -> Option<&'a MetricRecord> {
         [self.regressions, self.required, self.pairwise, self.token_ratio]
             .into_iter()
             .flatten()
@@ -99,7 +99,7 @@ impl<'a> MetricRecords<'a> {
     }
 
     /// What the failure of this metric says about both versions.
-    pub(crate) fn failure_evidence(self) -> FailureEvidence {
+    pub fn failure_evidence(self) -> FailureEvidence {
         let has_required_case = self.has_failed_required_case();
         let deciding = self.required.into_iter().chain([self.own]);
         let is_worse =
@@ -112,12 +112,12 @@ impl<'a> MetricRecords<'a> {
     }
 
     /// The mean of stable in the last measurement of a comparison.
-    pub(crate) fn stable_mean(self) -> Option<MetricValue> {
+    pub fn stable_mean(self) -> Option<MetricValue> {
         Some(self.stable?.last.last()?.value)
     }
 
     /// The cases that both versions have got so far. `None` before the first.
-    pub(crate) fn pairs(self) -> Option<PairCounts> {
+    pub fn pairs(self) -> Option<PairCounts> {
         let (evidence, stable) = (self.own.evidence()?, self.stable?.last.last()?);
         let total = u32::try_from(evidence.samples).ok()?;
         let [candidate, of_stable] =
@@ -126,7 +126,7 @@ impl<'a> MetricRecords<'a> {
     }
 
     /// The samples or the cases that decide, for a status or a commit message.
-    pub(crate) fn findings(self) -> Option<String> {
+    pub fn findings(self) -> Option<String> {
         if self.own.confirmation().is_some_and(Confirmation::fails) {
             return self.own.findings(None);
         }

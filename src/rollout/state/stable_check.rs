@@ -7,34 +7,34 @@ use crate::ids::Digest;
 
 /// `status.pods.stableCheck` of an AgentRollout: the last question to stable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct StableCheck {
+pub struct StableCheck {
     /// The record ends when the stable Deployment gets another version.
-    pub(crate) version: Digest,
+    pub version: Digest,
     /// The rollout or the waiting candidate, and the last restart. With another one, Serin asks
     /// again at once.
-    pub(crate) occasion: String,
+    pub occasion: String,
     /// The time of the first question on this occasion.
-    pub(crate) since: Timestamp,
-    pub(crate) at: Timestamp,
-    pub(crate) finding: StableFinding,
+    pub since: Timestamp,
+    pub at: Timestamp,
+    pub finding: StableFinding,
     /// The last suspect that stable was asked about.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) suspect: Option<SuspectCase>,
+    pub suspect: Option<SuspectCase>,
 }
 
 /// A case in which stable has given only server errors.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct SuspectCase {
-    pub(crate) metric: String,
-    pub(crate) name: String,
+pub struct SuspectCase {
+    pub metric: String,
+    pub name: String,
     /// A case that stable has answered, which tells a partial outage from a total one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) control: Option<String>,
+    pub control: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "state", rename_all = "camelCase")]
-pub(crate) enum StableFinding {
+pub enum StableFinding {
     Answers,
     /// Stable was rate limited, or the candidate has not answered either.
     Unclear,
@@ -56,21 +56,21 @@ pub(crate) enum StableFinding {
 
 impl StableCheck {
     /// Since when stable is down, if that was found on this `occasion`.
-    pub(crate) fn down_since(&self, occasion: &str) -> Option<Timestamp> {
+    pub fn down_since(&self, occasion: &str) -> Option<Timestamp> {
         let StableFinding::Down { since, .. } = self.finding else { return None };
         (self.occasion == occasion).then_some(since)
     }
 
-    pub(crate) fn has_missed(&self) -> bool {
+    pub fn has_missed(&self) -> bool {
         !matches!(self.finding, StableFinding::Answers | StableFinding::Unclear)
     }
 
-    pub(crate) fn fails_case(&self) -> bool {
+    pub fn fails_case(&self) -> bool {
         matches!(self.finding, StableFinding::FailsCase { .. })
     }
 
     /// Whether users would get errors after a rollback.
-    pub(crate) fn is_broken(&self) -> bool {
+    pub fn is_broken(&self) -> bool {
         self.fails_case() || matches!(self.finding, StableFinding::Down { is_refusal: false, .. })
     }
 }

@@ -10,7 +10,7 @@ use crate::text::{shorten, without_controls};
 
 /// How many cases a rollout keeps whole, and their size in its history. Serin reads a history of
 /// up to 4 MiB, and has the last four of each agent in memory.
-pub(crate) const MAX_TRANSCRIPTS: usize = 50;
+pub const MAX_TRANSCRIPTS: usize = 50;
 const MAX_BYTES: usize = 256 << 10;
 
 /// No case may take the place of all others.
@@ -22,73 +22,73 @@ const BYTES_OF_INDENT: usize = 20;
 /// One try of a case. With `confirm`, it is the most telling one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub(crate) struct CaseTranscript {
-    pub(crate) name: String,
+pub struct CaseTranscript {
+    pub name: String,
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) required: bool,
+    pub required: bool,
     /// With `confirm`, what all tries show.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) finding: Option<CaseFinding>,
+    pub finding: Option<CaseFinding>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) tries: Option<CaseTries>,
+    pub tries: Option<CaseTries>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) pairwise: Option<PairVerdict>,
+    pub pairwise: Option<PairVerdict>,
     /// One for each turn.
-    pub(crate) messages: Vec<String>,
-    pub(crate) candidate: VersionTranscript,
+    pub messages: Vec<String>,
+    pub candidate: VersionTranscript,
     /// `None`: stable was not asked.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) stable: Option<VersionTranscript>,
+    pub stable: Option<VersionTranscript>,
     /// Whether some texts lack their end.
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) shortened: bool,
+    pub shortened: bool,
 }
 
 /// What the judge has made of the answers of both versions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct PairVerdict {
-    pub(crate) outcome: PairOutcome,
-    pub(crate) reason: String,
+pub struct PairVerdict {
+    pub outcome: PairOutcome,
+    pub reason: String,
 }
 
 /// What one version has said and done.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub(crate) struct VersionTranscript {
+pub struct VersionTranscript {
     /// The assertion that has failed, or why there is no answer.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) failure: Option<String>,
+    pub failure: Option<String>,
     /// The number of the failed turn, from 1. A failure without one says nothing about the answers.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) turn: Option<usize>,
+    pub turn: Option<usize>,
     /// The judge's reason for the failure.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) judge: Option<String>,
+    pub judge: Option<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) replies: Vec<TranscriptReply>,
+    pub replies: Vec<TranscriptReply>,
 }
 
 /// The reply to one message.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub(crate) struct TranscriptReply {
-    pub(crate) text: String,
+pub struct TranscriptReply {
+    pub text: String,
     /// Such as `refund({"order":7})`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) tool_calls: Vec<String>,
+    pub tool_calls: Vec<String>,
     /// With a simulated user, the turns that the other fields join.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) turns: Vec<SimulatedTurn>,
+    pub turns: Vec<SimulatedTurn>,
 }
 
 /// A message of a simulated user, and the reply.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub(crate) struct SimulatedTurn {
-    pub(crate) message: String,
-    pub(crate) text: String,
+pub struct SimulatedTurn {
+    pub message: String,
+    pub text: String,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) tool_calls: Vec<String>,
+    pub tool_calls: Vec<String>,
 }
 
 impl From<&Answer> for TranscriptReply {
@@ -106,7 +106,7 @@ impl From<&Answer> for TranscriptReply {
 
 /// Where a report lists a case, in the order in which people want to read it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum CaseGroup {
+pub enum CaseGroup {
     Broken,
     Failed,
     Lost,
@@ -120,7 +120,7 @@ pub(crate) enum CaseGroup {
 }
 
 impl CaseTranscript {
-    pub(crate) fn group(&self) -> CaseGroup {
+    pub fn group(&self) -> CaseGroup {
         let outcome = self.pairwise.as_ref().map(|verdict| verdict.outcome);
         match self.finding {
             Some(CaseFinding::Broken) => CaseGroup::Broken,
@@ -139,12 +139,12 @@ impl CaseTranscript {
     }
 
     /// Whether a version has missed the case, or the candidate has lost it.
-    pub(crate) fn has_miss(&self) -> bool {
+    pub fn has_miss(&self) -> bool {
         self.group() < CaseGroup::Won || self.stable.as_ref().is_some_and(|stable| stable.failure.is_some())
     }
 
     /// The transcript as a history stores it: within the limit, and without control characters.
-    pub(crate) fn for_history(mut self) -> Self {
+    pub fn for_history(mut self) -> Self {
         for text in self.texts_mut() {
             *text = printable(text);
         }
@@ -186,7 +186,7 @@ impl CaseTranscript {
 }
 
 /// Keeps the first of the `transcripts` that fit into a history.
-pub(crate) fn keep_within_limit(transcripts: &mut Vec<CaseTranscript>, used: &mut TranscriptUsage) {
+pub fn keep_within_limit(transcripts: &mut Vec<CaseTranscript>, used: &mut TranscriptUsage) {
     transcripts.retain(|transcript| {
         let bytes = used.bytes + transcript.bytes();
         let fits = used.cases < MAX_TRANSCRIPTS && bytes <= MAX_BYTES;
@@ -198,13 +198,13 @@ pub(crate) fn keep_within_limit(transcripts: &mut Vec<CaseTranscript>, used: &mu
 }
 
 #[derive(Default)]
-pub(crate) struct TranscriptUsage {
+pub struct TranscriptUsage {
     cases: usize,
     bytes: usize,
 }
 
 /// A text with its lines and tabs, and without other control characters.
-pub(crate) fn printable(text: &str) -> String {
+pub fn printable(text: &str) -> String {
     let line = |line: &str| Vec::from_iter(line.split('\t').map(without_controls)).join("\t");
     Vec::from_iter(text.trim().lines().map(line)).join("\n")
 }

@@ -9,15 +9,15 @@ use crate::text::{inert, some_of};
 
 /// `status.pods.unguarded` of an AgentRollout.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct UnguardedCases {
+pub struct UnguardedCases {
     /// A hash of the tests that had these cases.
-    pub(crate) tests: String,
+    pub tests: String,
     /// A digest of each case, by its name. An edit of the case may correct it.
-    pub(crate) cases: BTreeMap<String, String>,
+    pub cases: BTreeMap<String, String>,
 }
 
 impl RolloutState {
-    pub(crate) fn unguarded_warning(&self) -> Option<String> {
+    pub fn unguarded_warning(&self) -> Option<String> {
         let cases = &self.pods.running.unguarded.as_ref()?.cases;
         let names = some_of(cases.keys().map(|name| format!("\"{}\"", inert(name))));
         Some(if cases.len() == 1 {

@@ -27,7 +27,7 @@ pub struct UntoldOutcome {
 }
 
 impl UntoldOutcome {
-    pub(crate) fn receipt(&self, recipient: &str) -> OutcomeReceipt {
+    pub fn receipt(&self, recipient: &str) -> OutcomeReceipt {
         let RolloutResult { rollout, rolled_back, .. } = &self.result;
         OutcomeReceipt { rollout: rollout.clone(), is_rollback: rolled_back.is_some(), recipient: recipient.to_owned() }
     }

@@ -16,87 +16,87 @@ use crate::text::counted;
 
 /// How long the status can lack a change that [`ReleaseDetails::id`] does not show, such as a new
 /// sibling. A change settles for 3 seconds, and the write of the status can wait for 3 more.
-pub(crate) const REPORTING_TIME: SignedDuration = SignedDuration::from_secs(8);
+pub const REPORTING_TIME: SignedDuration = SignedDuration::from_secs(8);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub(crate) struct StatusDetails {
+pub struct StatusDetails {
     /// Set with the condition `Released`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) release: Option<ReleaseDetails>,
+    pub release: Option<ReleaseDetails>,
     /// Set for a followed Deployment, and while git has an edit that stable does not run.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) revert: Option<RevertState>,
+    pub revert: Option<RevertState>,
     /// What weakens the protection of the agent, or makes the rest of the status imprecise.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) warnings: Vec<String>,
+    pub warnings: Vec<String>,
     /// The number of stable pods that may run another version than stable. It is set while an
     /// update of stable fails, and while pods of a reverted or replaced promotion remain.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) old_stable_pods: Option<u32>,
+    pub old_stable_pods: Option<u32>,
     /// Whether the candidate keeps serving in a rollback, because the pods of stable fail.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) is_rollback_blocked: bool,
+    pub is_rollback_blocked: bool,
     /// The indexes of the later steps that the rollout is going to skip.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) skipped_steps: Vec<usize>,
+    pub skipped_steps: Vec<usize>,
     /// How many manual changes unsuspending overwrites. Set with the condition `Suspended`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) manual_changes: Option<usize>,
+    pub manual_changes: Option<usize>,
     /// Whether the candidate's Deployment still has pods of an earlier candidate. Only the status
     /// branch has it, because the cluster has the whole state.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) has_inherited_pods: bool,
+    pub has_inherited_pods: bool,
     /// The name of the candidate, if that is not its title. Only the status branch has it, because
     /// the cluster has the whole state.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) candidate_name: Option<String>,
+    pub candidate_name: Option<String>,
 }
 
 /// The release that the condition `Released` is about.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct ReleaseDetails {
+pub struct ReleaseDetails {
     /// The text of its `ReleaseId`.
-    pub(crate) id: String,
+    pub id: String,
     /// The message of the condition, without the id.
-    pub(crate) message: String,
+    pub message: String,
     /// `None`: a release before 0.7.0 has written the status, or a later one an unknown cause.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "or_default")]
-    pub(crate) verdict: Option<ReleaseVerdict>,
+    pub verdict: Option<ReleaseVerdict>,
     /// Why Serin does not apply the manifest. The verdict can have a more urgent cause.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) refusal: Option<String>,
+    pub refusal: Option<String>,
     /// Whether it has just arrived, so that the rest of the status describes the previous release.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) is_settling: bool,
+    pub is_settling: bool,
     /// Whether it gets no verdict, because a newer commit waits behind it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) is_replaced: bool,
+    pub is_replaced: bool,
     /// The annotation `serin.dev/retry` that the agent had at the time of the verdict.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) retry: Option<String>,
+    pub retry: Option<String>,
     /// The recent commits to `revertPaths`, newest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) commits: Vec<CommitDetails>,
+    pub commits: Vec<CommitDetails>,
     /// The other commits with which the last versions have come, newest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) other_commits: Vec<CommitDetails>,
+    pub other_commits: Vec<CommitDetails>,
     /// The digests of the other pod templates that the verdict includes, by `KIND/NAME`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) siblings: BTreeMap<String, String>,
+    pub siblings: BTreeMap<String, String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct CommitDetails {
-    pub(crate) commit: CommitSha,
+pub struct CommitDetails {
+    pub commit: CommitSha,
     #[serde(flatten)]
-    pub(crate) progress: CommitProgress,
+    pub progress: CommitProgress,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "state")]
-pub(crate) enum CommitProgress {
+pub enum CommitProgress {
     /// It is not known to be deployed.
     Pending { message: String },
     /// The release has it, and so has its verdict.
@@ -112,7 +112,7 @@ pub(crate) enum CommitProgress {
 /// Where the revert of a rejected version stands.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "state")]
-pub(crate) enum RevertState {
+pub enum RevertState {
     /// Serin is about to push it.
     InProgress { message: String },
     /// It is not in git, and may need a person. `commits` have made the version, or are suspected.
@@ -127,34 +127,34 @@ pub(crate) enum RevertState {
 
 impl StatusDetails {
     /// The warning about [`Self::old_stable_pods`].
-    pub(crate) fn old_pods_warning(&self) -> Option<String> {
+    pub fn old_pods_warning(&self) -> Option<String> {
         let pods = counted(self.old_stable_pods?, "pod");
         Some(format!("stable still has {pods} from before its last update, which may run another version"))
     }
 
-    pub(crate) fn read(agent: &Object) -> Self {
+    pub fn read(agent: &Object) -> Self {
         agent.at("/status/details").and_then(|details| Self::deserialize(details).ok()).unwrap_or_default()
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
 }
 
 impl ReleaseDetails {
     /// One of its commits, by a `hash` that can be abbreviated.
-    pub(crate) fn find(&self, hash: &str) -> Option<&CommitDetails> {
+    pub fn find(&self, hash: &str) -> Option<&CommitDetails> {
         self.commits.iter().chain(&self.other_commits).find(|known| known.commit.as_str().starts_with(hash))
     }
 
     /// Changes with each change of the workload or of a sibling.
-    pub(crate) fn digest(&self) -> String {
+    pub fn digest(&self) -> String {
         short_hash(serde_json::json!([self.id, self.siblings]).to_string().as_bytes())
     }
 }
 
 impl RevertState {
-    pub(crate) fn message(&self) -> Option<&str> {
+    pub fn message(&self) -> Option<&str> {
         match self {
             Self::InProgress { message } | Self::Blocked { message, .. } => Some(message),
             Self::NotNeeded => None,

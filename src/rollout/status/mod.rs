@@ -3,7 +3,7 @@
 
 mod conditions;
 mod delivery;
-pub(crate) mod details;
+pub mod details;
 mod endpoints;
 mod first_version;
 mod guarded;
@@ -12,13 +12,13 @@ mod in_place;
 mod mode;
 mod outage;
 mod problem;
-pub(crate) mod release_check;
-pub(crate) mod report;
-pub(crate) mod revert;
+pub mod release_check;
+pub mod report;
+pub mod revert;
 mod traffic;
 mod unsupported;
-pub(crate) mod verdict;
-pub(crate) mod waits_for;
+pub mod verdict;
+pub mod waits_for;
 
 use conditions::{Condition, not_reconciled, synced};
 use jiff::Timestamp;
@@ -46,10 +46,10 @@ use crate::rollout::status::verdict::released;
 use crate::rollout::writes::workloads::WorkloadErrors;
 use crate::workload::AgentSide;
 
-pub(crate) use conditions::why_not_synced;
+pub use conditions::why_not_synced;
 
 /// The status of an agent with a valid spec.
-pub(crate) fn render(
+pub fn render(
     agent: &AgentContext<'_>,
     next: &Transition,
     report: &RolloutReport,
@@ -116,7 +116,7 @@ fn old_stable_pods(agent: &AgentContext<'_>, state: &RolloutState) -> Option<u32
 }
 
 /// The status of a suspended agent. `afterwards` has the writes that would follow the suspension.
-pub(crate) fn render_suspended(
+pub fn render_suspended(
     agent: &AgentContext<'_>,
     next: &Transition,
     report: &RolloutReport,
@@ -159,7 +159,7 @@ pub(crate) fn render_suspended(
 }
 
 /// The message of the condition `Suspended` if the cluster has no change that git lacks.
-pub(crate) const OVERWRITES_NOTHING: &str = "unsuspending overwrites no manual change";
+pub const OVERWRITES_NOTHING: &str = "unsuspending overwrites no manual change";
 
 /// `status.rollout`. It stays after the rollout and says how it ended.
 fn rollout(agent: &AgentContext<'_>, report: &RolloutReport, problems: &WorkloadErrors) -> Option<Value> {
@@ -203,7 +203,7 @@ fn rollout(agent: &AgentContext<'_>, report: &RolloutReport, problems: &Workload
 
 /// The status of an agent with an invalid spec, and its message. Pods keep running, so the fields
 /// about them stay.
-pub(crate) fn render_invalid(world: &World, errors: &[FieldError], now: Timestamp) -> (Object, String) {
+pub fn render_invalid(world: &World, errors: &[FieldError], now: Timestamp) -> (Object, String) {
     let agent = &world.agent;
     let mut status = agent.at("/status").and_then(Value::as_object).cloned().unwrap_or_default();
     let kept = ["phase", "replicas", "activeVersion", "rollout"];
@@ -220,7 +220,7 @@ pub(crate) fn render_invalid(world: &World, errors: &[FieldError], now: Timestam
 
 /// The status of an agent in git that the Omnia operator manages too. All fields but these two
 /// conditions are those of the operator.
-pub(crate) fn render_contested(world: &World, message: &str, now: Timestamp) -> Object {
+pub fn render_contested(world: &World, message: &str, now: Timestamp) -> Object {
     let conditions = [
         Condition::is_false(ConditionType::Synced, Reason::ManagedByOperator, message),
         Condition::is_true(ConditionType::Stalled, Reason::ManagedByOperator, message),
@@ -231,13 +231,13 @@ pub(crate) fn render_contested(world: &World, message: &str, now: Timestamp) -> 
 }
 
 /// The start of the message of an agent whose deletion waits.
-pub(crate) const BEING_DELETED: &str = "being deleted";
+pub const BEING_DELETED: &str = "being deleted";
 
 /// The message of `ProviderReady` if the condition does not apply.
-pub(crate) const NO_PROVIDERS: &str = "the agent has no Providers";
+pub const NO_PROVIDERS: &str = "the agent has no Providers";
 
 /// The status of an agent whose deletion waits. Its rollout has ended.
-pub(crate) fn render_deleted(agent: &Object, message: &str) -> Object {
+pub fn render_deleted(agent: &Object, message: &str) -> Object {
     let mut status = owned_fields(agent, FieldManager::Rollout, Part::Status);
     let mut conditions = status.at("/status/conditions").and_then(Value::as_array).cloned().unwrap_or_default();
     conditions.retain(|condition| condition["type"] != *ConditionType::RolloutActive.to_string());
@@ -248,7 +248,7 @@ pub(crate) fn render_deleted(agent: &Object, message: &str) -> Object {
 
 /// The status that Serin has last applied to `agent`, with the `failure` of its passes. For passes
 /// that end before the engine is asked.
-pub(crate) fn with_failure(agent: &Object, failure: &str, now: Timestamp) -> Object {
+pub fn with_failure(agent: &Object, failure: &str, now: Timestamp) -> Object {
     let mut status = owned_fields(agent, FieldManager::Rollout, Part::Status);
     let failure = not_reconciled(failure).to_value(agent, now);
     let others = status.at("/status/conditions").and_then(Value::as_array).into_iter().flatten();

@@ -19,7 +19,7 @@ use crate::text::some_of;
 /// How long a release may give no answer. A short outage of a vendor needs nobody.
 const OUTAGE_TIME: SignedDuration = SignedDuration::from_secs(90);
 
-pub(crate) const MIGRATION_WARNING: &str =
+pub const MIGRATION_WARNING: &str =
     "the release has a new image, which may have migrated data, so check that the previous one can still read it";
 
 const MAY_BE_OUTAGE: &str = "an outage of the model's vendor looks the same, so Serin keeps testing";

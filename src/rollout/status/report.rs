@@ -25,36 +25,36 @@ use crate::text::counted;
 
 /// The state of an agent in words.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct RolloutReport {
+pub struct RolloutReport {
     /// The phase of the rollout.
-    pub(crate) phase: PhaseName,
+    pub phase: PhaseName,
     /// The recorded state.
-    pub(crate) state: RolloutState,
+    pub state: RolloutState,
     /// The current step. `None` without a rollout and during a rollback.
-    pub(crate) step: Option<StepPosition>,
+    pub step: Option<StepPosition>,
     /// The candidate's share of traffic that the steps ask for.
-    pub(crate) desired_weight: Weight,
+    pub desired_weight: Weight,
     /// The candidate's share of traffic that reaches available pods.
-    pub(crate) delivered_weight: Weight,
+    pub delivered_weight: Weight,
     /// `status.rollout.message`: what happens, and what the agent waits for.
-    pub(crate) message: String,
+    pub message: String,
     /// What no analysis has checked, when a promotion starts.
-    pub(crate) gaps: Option<String>,
+    pub gaps: Option<String>,
     /// What the agent waits for. `None` if it only waits for time, or for nothing.
-    pub(crate) waiting_for: Option<String>,
+    pub waiting_for: Option<String>,
     /// What a person should know about if it takes too long: the label `for` of a metric.
-    pub(crate) awaited: Option<Awaited>,
+    pub awaited: Option<Awaited>,
     /// What the agent waits for, as a value. `None` if it waits only for a change of its spec, or
     /// for its own pods.
-    pub(crate) waits_for: Option<WaitsFor>,
+    pub waits_for: Option<WaitsFor>,
     /// See `StatusDetails::revert`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) revert: Option<RevertState>,
+    pub revert: Option<RevertState>,
 }
 
 impl RolloutReport {
     /// Reports on the recorded state. `deployments` are those of stable and of the candidate.
-    pub(crate) fn new(
+    pub fn new(
         state: RolloutState,
         deployments: [Option<&Deployment>; 2],
         routes: Option<LiveRoutes>,
@@ -113,7 +113,7 @@ fn promoted_pods(stable: &Deployment, state: &RolloutState, rollout: &ActiveRoll
 }
 
 /// Reports on an agent with a valid spec. `decision` is the one that is due.
-pub(crate) fn report(
+pub fn report(
     agent: &AgentContext<'_>,
     next: &Transition,
     decision: Option<&Decision>,
@@ -146,7 +146,7 @@ pub(crate) fn report(
 }
 
 /// What an agent with a valid spec waits for. `decision` is the one that is due.
-pub(crate) fn waits_for(agent: &AgentContext<'_>, next: &Transition, decision: Option<&Decision>) -> Option<WaitsFor> {
+pub fn waits_for(agent: &AgentContext<'_>, next: &Transition, decision: Option<&Decision>) -> Option<WaitsFor> {
     if let Some((Reason::ManifestInvalid | Reason::ManifestRefused, _)) = why_not_synced(agent.world) {
         return Some(WaitsFor::of_manifests());
     }

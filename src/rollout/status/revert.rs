@@ -17,13 +17,13 @@ use crate::rollout::state::candidates::RejectedCandidate;
 use crate::rollout::state::recorded::RolloutState;
 
 /// The message has these words until the revert of a rejected edit is in git, or has failed.
-pub(crate) const REVERTING: &str = "Serin is reverting it";
+pub const REVERTING: &str = "Serin is reverting it";
 
 /// The same for a followed Deployment, while Serin does not know that it will commit anything.
-pub(crate) const SEARCHING: &str = "Serin is looking for a commit to revert";
+pub const SEARCHING: &str = "Serin is looking for a commit to revert";
 
 /// How a message about the rejected version of a followed Deployment begins. Git may not have it.
-pub(crate) const DEPLOYMENT_HAS: &str = "the Deployment has the rejected version";
+pub const DEPLOYMENT_HAS: &str = "the Deployment has the rejected version";
 
 /// Where the revert stands. `decision` is the one that is due.
 pub(super) fn state(agent: &AgentContext<'_>, next: &Transition, decision: Option<&Decision>) -> RevertState {
@@ -125,11 +125,11 @@ fn not_reverting(agent: &AgentContext<'_>, next: &Transition) -> Option<String> 
 }
 
 /// [`DEPLOYMENT_HAS`] for any kind of workload.
-pub(crate) fn has_rejected_version(agent: &Object) -> String {
+pub fn has_rejected_version(agent: &Object) -> String {
     format!("the {} has the rejected version", referenced_kind(agent).kind)
 }
 
-pub(crate) fn override_advice(overrides: &str) -> String {
+pub fn override_advice(overrides: &str) -> String {
     format!("it differs from stable in {overrides}, so Serin reverts no commit; correct or remove that override")
 }
 

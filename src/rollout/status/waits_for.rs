@@ -19,27 +19,27 @@ use crate::rollout::state::active::{ActiveRollout, Phase, PodProgress};
 /// What an agent waits for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct WaitsFor {
-    pub(crate) reason: WaitCause,
+pub struct WaitsFor {
+    pub reason: WaitCause,
     /// The text for people, which follows the words "waits for".
-    pub(crate) what: String,
+    pub what: String,
     /// Whether nothing happens until a person acts.
     #[serde(default)]
-    pub(crate) needs_person: bool,
+    pub needs_person: bool,
     /// The end of a pause or a freeze.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) until: Option<Timestamp>,
+    pub until: Option<Timestamp>,
     /// Why a metric has no value, such as NaN. A background metric can hold the rollout in addition
     /// to the `reason`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) problem: Option<String>,
+    pub problem: Option<String>,
     /// `maxSamples` of the metrics whose samples it waits for.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) max_samples: BTreeMap<String, u32>,
+    pub max_samples: BTreeMap<String, u32>,
 }
 
 impl WaitsFor {
-    pub(crate) fn new(reason: WaitCause, what: impl Into<String>) -> Self {
+    pub fn new(reason: WaitCause, what: impl Into<String>) -> Self {
         let needs_person = matches!(
             reason,
             WaitCause::Resume | WaitCause::Undecided | WaitCause::Review | WaitCause::Problem | WaitCause::Suspension
@@ -48,7 +48,7 @@ impl WaitsFor {
     }
 
     /// A wait of this kind, without details.
-    pub(crate) fn of(reason: WaitCause) -> Self {
+    pub fn of(reason: WaitCause) -> Self {
         let what = match reason {
             WaitCause::Pods => "the pods of the candidate",
             WaitCause::Pause => "the end of a pause",
@@ -72,12 +72,12 @@ impl WaitsFor {
     }
 
     /// A wait for the correction of a manifest that is not applied.
-    pub(crate) fn of_manifests() -> Self {
+    pub fn of_manifests() -> Self {
         Self::new(WaitCause::Problem, "a person to correct its manifests")
     }
 
     /// A wait for the end of a freeze. Without an end, a person has to lift the freeze.
-    pub(crate) fn of_freeze(until: Option<Timestamp>) -> Self {
+    pub fn of_freeze(until: Option<Timestamp>) -> Self {
         Self { until, needs_person: until.is_none(), ..Self::of(WaitCause::Freeze) }
     }
 
@@ -131,12 +131,12 @@ impl WaitsFor {
     }
 
     /// Whether the CRD of AgentRuntimes lacks the field, as that of Omnia does.
-    pub(crate) fn is_in_summary(world: &World) -> bool {
+    pub fn is_in_summary(world: &World) -> bool {
         world.server.unknown_fields.contains("status.rollout.waitsFor")
     }
 
     /// The value that Serin has written for an agent.
-    pub(crate) fn read(agent: &Object, agent_rollout: Option<&Object>) -> Option<Self> {
+    pub fn read(agent: &Object, agent_rollout: Option<&Object>) -> Option<Self> {
         let written = agent.at("/status/rollout/waitsFor").or_else(|| agent_rollout?.at("/status/summary/waitsFor"));
         Self::deserialize(written?).ok()
     }

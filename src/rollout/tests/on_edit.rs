@@ -8,8 +8,7 @@ use crate::decision::{Outcome, RollbackReason};
 use crate::ids::RolloutId;
 use crate::object::Object;
 use crate::rollout::input::git::{AgentOrigin, DecisionProgress, EditStage, PendingEdit};
-use crate::rollout::on_edit::was_in_git;
-use crate::rollout::rules::on_edit::ClusterManifest;
+use crate::rollout::rules::on_edit::{ClusterManifest, was_in_git};
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::tests::Bench;
 
@@ -175,11 +174,14 @@ fn only_versions_from_git_are_proven_in_a_new_cluster() {
     first["rollout"] =
         json!({"steps": [], "candidate": {"providerRefs": [{"name": "a", "providerRef": {"name": "b"}}]}});
     let earlier = [manifest(&first), manifest(&versions("2.0.0"))];
-    assert!(was_in_git(&versions("1.0.0"), &earlier) && was_in_git(&versions("2.0.0"), &earlier));
+    assert!(
+        was_in_git(&crate::api::Version::read(&versions("1.0.0")), &earlier)
+            && was_in_git(&crate::api::Version::read(&versions("2.0.0")), &earlier)
+    );
     let mut promoted = versions("2.0.0");
     promoted["providers"] = json!([{"name": "a", "providerRef": {"name": "b"}}]);
-    assert!(was_in_git(&promoted, &earlier));
-    assert!(!was_in_git(&versions("3.0.0"), &earlier));
+    assert!(was_in_git(&crate::api::Version::read(&promoted), &earlier));
+    assert!(!was_in_git(&crate::api::Version::read(&versions("3.0.0")), &earlier));
 }
 
 #[test]

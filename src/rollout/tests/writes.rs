@@ -160,23 +160,3 @@ fn a_deployment_that_somebody_has_paused_goes_on() {
     bench.run();
     assert_eq!(bench.world.live(&Kind::DEPLOYMENT, "support").unwrap().at("/spec/paused"), None);
 }
-
-#[test]
-fn the_released_world_gives_the_same_evaluation() {
-    let bench = Bench::new(json!({"steps": [{"setWeight": 50}]}));
-    let (agent, origin, settings) =
-        (bench.world.agent.clone(), bench.world.origin.clone(), bench.world.settings.clone());
-    let mut released = crate::rollout::World::new(agent, origin, settings);
-    released.packs.clone_from(&bench.world.references.packs);
-    let evaluation = crate::rollout::evaluate(&released, bench.now);
-    assert!(!evaluation.plan.is_empty());
-    let working = evaluate(&bench.world, bench.now);
-    assert_eq!(evaluation.plan, working.plan);
-    assert_eq!(evaluation.wake_at, working.wake_at);
-    // The released facts have another type with the same names.
-    assert_eq!(format!("{:?}", evaluation.facts), format!("{:?}", working.facts));
-    assert_eq!(
-        (json!(evaluation.report.state), evaluation.report.message),
-        (json!(working.report.state), working.report.message)
-    );
-}

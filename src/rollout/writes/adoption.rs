@@ -18,7 +18,7 @@ use crate::workload::owned_by;
 
 /// The writes with which an agent adopts its objects. `None`: there are none, or the API server
 /// refuses them.
-pub(crate) fn plan(world: &World) -> Option<Plan> {
+pub fn plan(world: &World) -> Option<Plan> {
     let mut plan = Plan::default();
     let (agent, uid) = (&world.agent, world.agent.uid()?);
     // A manifest is applied only if its objects are handed over.
@@ -72,7 +72,7 @@ fn is_orphan_of(agent: &Object, object: &Object) -> bool {
 }
 
 /// Whether Serin has made `object` as the stable Deployment of a followed agent with this name.
-pub(crate) fn is_earlier_stable(agent: &Object, object: &Object) -> bool {
+pub fn is_earlier_stable(agent: &Object, object: &Object) -> bool {
     WorkloadOwner::of(agent) == WorkloadOwner::OtherTool
         && object.is_named_by(&deployment_keys(agent)[0])
         && object.label(WORKLOAD_LABEL) == Some(agent.name())
@@ -80,7 +80,7 @@ pub(crate) fn is_earlier_stable(agent: &Object, object: &Object) -> bool {
 
 /// Whether `object` is a canary Deployment that outlives its `agent`, because the followed
 /// Deployment owns it too.
-pub(crate) fn is_left_canary(agent: &AgentKey, object: &Object) -> bool {
+pub fn is_left_canary(agent: &AgentKey, object: &Object) -> bool {
     object.is_of(&Kind::DEPLOYMENT)
         && object.name() == candidate_deployment(&agent.name)
         && object.label(WORKLOAD_LABEL) == Some(&agent.name)

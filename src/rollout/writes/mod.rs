@@ -15,17 +15,17 @@
 //! | What happens after a restore? | `adoption` |
 //! | Who manages an agent in a cluster with the Omnia operator? | `omnia_operator` |
 
-pub(crate) mod adoption;
-pub(crate) mod autoscaler;
+pub mod adoption;
+pub mod autoscaler;
 mod earlier_template;
 mod followed;
-pub(crate) mod leave;
-pub(crate) mod omnia_operator;
+pub mod leave;
+pub mod omnia_operator;
 pub(super) mod pod_template;
 mod readiness_gate;
-pub(crate) mod record;
-pub(crate) mod release;
+pub mod record;
+pub mod release;
 mod rendering;
 mod restart;
-pub(crate) mod user_objects;
-pub(crate) mod workloads;
+pub mod user_objects;
+pub mod workloads;

@@ -21,7 +21,7 @@ use crate::rollout::state::routing::Routing;
 use crate::rollout::writes::release;
 
 /// Plans the writes of the `edited` objects for the next `state`. Returns why a write is refused.
-pub(crate) fn plan(
+pub fn plan(
     agent: &AgentContext<'_>,
     state: &RolloutState,
     edited: Vec<(Stage, Object)>,
@@ -48,7 +48,7 @@ fn has_to_return_pods(agent: &AgentContext<'_>, state: &RolloutState) -> bool {
 
 /// The patch that a sync needs before it deletes `object`. It keeps the status and the autoscaler
 /// of an agent until the other tool's Deployment has pods (`leave`).
-pub(crate) fn before_prune(object: &Object) -> Option<MergePatch> {
+pub fn before_prune(object: &Object) -> Option<MergePatch> {
     if WorkloadOwner::of(object) != WorkloadOwner::OtherTool || object.is_terminating() {
         return None;
     }
@@ -56,7 +56,7 @@ pub(crate) fn before_prune(object: &Object) -> Option<MergePatch> {
 }
 
 /// Plans the last writes for an agent that is being deleted. Returns what holds the deletion.
-pub(crate) fn plan_deletion(world: &World, now: Timestamp, plan: &mut Plan) -> Option<String> {
+pub fn plan_deletion(world: &World, now: Timestamp, plan: &mut Plan) -> Option<String> {
     if !has_finalizer(&world.agent) {
         return None;
     }
@@ -93,7 +93,7 @@ fn plan_patches(world: &World, edited: Vec<(Stage, Object)>, plan: &mut Plan) ->
 }
 
 /// Whether Serin has changed objects of the user for this agent.
-pub(crate) fn has_finalizer(agent: &Object) -> bool {
+pub fn has_finalizer(agent: &Object) -> bool {
     agent.finalizers().any(|finalizer| finalizer == ROUTING_FINALIZER)
 }
 

@@ -34,17 +34,17 @@ use crate::workload::{self, AgentSide};
 
 /// Why objects cannot be written.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct WorkloadErrors {
+pub struct WorkloadErrors {
     /// Errors of the stable version, by the condition of the AgentRuntime that shows them.
-    pub(crate) stable: BTreeMap<ConditionType, (Reason, String)>,
+    pub stable: BTreeMap<ConditionType, (Reason, String)>,
     /// The error of the candidate.
-    pub(crate) candidate: Option<String>,
+    pub candidate: Option<String>,
     /// The error of the routes.
-    pub(crate) routes: Option<String>,
+    pub routes: Option<String>,
 }
 
 /// Plans the writes for both versions.
-pub(crate) fn plan(
+pub fn plan(
     agent: &AgentContext<'_>,
     state: &RolloutState,
     targets: DeploymentTargets,
@@ -448,6 +448,6 @@ pub(super) fn without_surge(deployment: &mut Object) {
 }
 
 /// Applies an object as the rollout engine.
-pub(crate) fn apply(object: Object, live: Option<&Object>, part: Part) -> Write {
+pub fn apply(object: Object, live: Option<&Object>, part: Part) -> Write {
     Write::Apply(Box::new(Apply { object, manager: FieldManager::Rollout, expect: Expect::of(live), part }))
 }

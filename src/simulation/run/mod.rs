@@ -65,14 +65,14 @@ pub enum ScenarioError {
 }
 
 /// A scenario that has run to its end.
-pub(crate) struct ScenarioResult {
-    pub(crate) timeline: String,
-    pub(crate) warnings: Vec<String>,
+pub struct ScenarioResult {
+    pub timeline: String,
+    pub warnings: Vec<String>,
 }
 
 impl Scenario {
     /// Runs the scenario and returns the timeline. `directory` is `manifests` in the repository.
-    pub(crate) fn run_in(
+    pub fn run_in(
         &self,
         directory: &TreePath,
         manifests: BTreeMap<TreePath, Vec<u8>>,
@@ -86,7 +86,7 @@ impl Scenario {
         if self.path.is_some() {
             deploy::allow_apps(&mut source.rules, &manifests);
         }
-        let mut run = Run::new(self, Simulation::with_sources(start, vec![source]));
+        let mut run = Run::new(self, Simulation::new(start, vec![source]));
         run.observer = observer;
         let files = manifests.into_iter().map(|(path, text)| (path, Some(text)));
         run.simulation.push("Add the manifests", files.collect());
@@ -98,7 +98,7 @@ impl Scenario {
     ///
     /// # Errors
     /// The first event that failed.
-    pub(crate) fn run_after(
+    pub fn run_after(
         &self,
         simulation: Simulation,
         push: impl FnOnce(&mut Simulation),
@@ -115,13 +115,13 @@ impl Scenario {
 }
 
 /// Gets each state in which Serin has nothing left to do for the moment.
-pub(crate) type StateObserver = Box<dyn FnMut(&Simulation, &AgentKey)>;
+pub type StateObserver = Box<dyn FnMut(&Simulation, &AgentKey)>;
 
 /// The contents of files by their path in the repository.
 pub type FileTexts = BTreeMap<TreePath, Arc<[u8]>>;
 
 /// The manifest of an agent, and its file.
-pub(crate) fn find_manifest<'f>(
+pub fn find_manifest<'f>(
     files: &'f FileTexts,
     agent: &AgentKey,
     default_namespace: &str,
@@ -164,7 +164,7 @@ impl Run {
         let agent = scenario.agent.clone();
         let metrics = Arc::new(Mutex::new(Vec::new()));
         let (values, cluster, key) = (Arc::clone(&metrics), Arc::clone(&simulation.cluster), agent.clone());
-        simulation.metrics.set_values(Box::new(move |request| {
+        simulation.metrics.set_script(Box::new(move |request| {
             let set = measure(&values.lock(), &request.target.metric, candidate_weight(&cluster, &key));
             set.unwrap_or_else(|| passing_value(&cluster, request))
         }));
@@ -487,7 +487,7 @@ fn measure(values: &[MetricEvent], metric: &str, weight: Weight) -> Option<Resul
 }
 
 /// A value that meets the condition of the metric.
-pub(crate) fn passing_value(cluster: &SimulatedCluster, request: &MeasurementRequest) -> Result<MeasuredValue, String> {
+pub fn passing_value(cluster: &SimulatedCluster, request: &MeasurementRequest) -> Result<MeasuredValue, String> {
     let uid = request.target.run.as_ref().map(|run| &run.template.uid);
     let is_template = |object: &Arc<Object>| object.is_of(&Kind::ROLLOUT_ANALYSIS) && object.uid().as_ref() == uid;
     let template = cluster.all_objects().into_iter().find(is_template);

@@ -7,52 +7,52 @@ use tracing::{debug, error, info, warn};
 use crate::ids::ClusterName;
 use crate::telemetry::Metrics;
 
-pub(crate) fn started(cluster: &ClusterName, sources: usize) {
+pub fn started(cluster: &ClusterName, sources: usize) {
     info!(version = env!("CARGO_PKG_VERSION"), %cluster, sources, "started");
 }
 
-pub(crate) fn stopping(signal: &str) {
+pub fn stopping(signal: &str) {
     info!(signal, "stopping after the running reconciles; a second signal stops at once");
 }
 
 /// A setting that is valid but probably a mistake.
-pub(crate) fn doubtful_setting(warning: &str) {
+pub fn doubtful_setting(warning: &str) {
     warn!("{warning}");
 }
 
 /// The settings file has other settings.
-pub(crate) fn settings_changed() {
+pub fn settings_changed() {
     info!("the settings have changed; starting again with the new ones");
 }
 
 /// A problem in the changed settings file. `problem` may have a hint on a second line.
-pub(crate) fn invalid_settings(problem: &str) {
+pub fn invalid_settings(problem: &str) {
     let (problem, hint) = problem.split_once("\n  hint: ").map_or((problem, None), |(what, hint)| (what, Some(hint)));
     error!(problem, hint, "the changed settings are invalid; the earlier ones stay in effect");
 }
 
 /// `kind` is the metric label of the work queue's key.
-pub(crate) fn reconciled(metrics: &Metrics, kind: &'static str, key: &str, took: Duration) {
+pub fn reconciled(metrics: &Metrics, kind: &'static str, key: &str, took: Duration) {
     metrics.sync.pass_ended(kind, "ok", took);
     debug!(kind, key, seconds = took.as_secs_f64(), "reconciled");
 }
 
 /// A reconcile that failed.
-pub(crate) struct FailedReconcile<'a> {
+pub struct FailedReconcile<'a> {
     /// The metric label of the work queue's key.
-    pub(crate) kind: &'static str,
-    pub(crate) key: &'a str,
+    pub kind: &'static str,
+    pub key: &'a str,
     /// What Serin could not do, such as `cannot fetch`.
-    pub(crate) what: &'static str,
+    pub what: &'static str,
     /// The metric label of the error.
-    pub(crate) result: &'static str,
-    pub(crate) error: &'a str,
-    pub(crate) retry_in: Duration,
+    pub result: &'static str,
+    pub error: &'a str,
+    pub retry_in: Duration,
     /// Whether the reconcile before failed too.
-    pub(crate) is_repeated: bool,
+    pub is_repeated: bool,
 }
 
-pub(crate) fn reconcile_failed(metrics: &Metrics, failed: &FailedReconcile<'_>, took: Duration) {
+pub fn reconcile_failed(metrics: &Metrics, failed: &FailedReconcile<'_>, took: Duration) {
     let FailedReconcile { kind, key, what, result, error, retry_in, is_repeated } = *failed;
     metrics.sync.pass_ended(kind, result, took);
     let retry_seconds = retry_in.as_secs_f64();
@@ -65,7 +65,7 @@ pub(crate) fn reconcile_failed(metrics: &Metrics, failed: &FailedReconcile<'_>, 
     }
 }
 
-pub(crate) fn reconcile_panicked(
+pub fn reconcile_panicked(
     metrics: &Metrics,
     kind: &'static str,
     key: &str,

@@ -20,7 +20,7 @@ use crate::telemetry::{Metrics, SyncVerb};
 const MAX_NAMES: usize = 10;
 
 /// `before` is `None` for the first fetch of this process.
-pub(crate) fn fetched(
+pub fn fetched(
     metrics: &Metrics,
     source: &SourceName,
     commit: &CommitSha,
@@ -39,17 +39,17 @@ pub(crate) fn fetched(
 }
 
 /// Only counted: the failed reconcile is logged.
-pub(crate) fn fetch_failed(metrics: &Metrics, source: &SourceName, error: &RepositoryError, took: Duration) {
+pub fn fetch_failed(metrics: &Metrics, source: &SourceName, error: &RepositoryError, took: Duration) {
     metrics.sync.fetched(source, error.kind(), took);
 }
 
 /// The first successful fetch after a failed one.
-pub(crate) fn fetch_recovered(source: &SourceName, failing_since: Timestamp) {
+pub fn fetch_recovered(source: &SourceName, failing_since: Timestamp) {
     info!(%source, %failing_since, "the repository can be fetched again");
 }
 
 /// The server returned a commit from before `pushed`, the last push of Serin. Logged once.
-pub(crate) fn older_commit_ignored(source: &SourceName, commit: &CommitSha, pushed: &CommitSha, wait: SignedDuration) {
+pub fn older_commit_ignored(source: &SourceName, commit: &CommitSha, pushed: &CommitSha, wait: SignedDuration) {
     let wait = render_duration(wait);
     info!(
         %source, %commit, %pushed,
@@ -60,7 +60,7 @@ pub(crate) fn older_commit_ignored(source: &SourceName, commit: &CommitSha, push
 
 /// Objects from invalid manifests are not applied. Logs only diagnostics that the commit loaded
 /// `before` did not have.
-pub(crate) fn manifests_loaded(
+pub fn manifests_loaded(
     metrics: &Metrics,
     source: &SourceName,
     commit: &CommitSha,
@@ -86,18 +86,12 @@ pub(crate) fn manifests_loaded(
     }
 }
 
-pub(crate) fn applied(metrics: &Metrics, source: &SourceName, object: &ObjectKey, verb: SyncVerb, commit: &CommitSha) {
+pub fn applied(metrics: &Metrics, source: &SourceName, object: &ObjectKey, verb: SyncVerb, commit: &CommitSha) {
     metrics.sync.wrote(source, verb, "ok");
     info!(%source, %object, %commit, "{}d", verb.as_str());
 }
 
-pub(crate) fn apply_failed(
-    metrics: &Metrics,
-    source: &SourceName,
-    object: &ObjectKey,
-    verb: SyncVerb,
-    error: &ClusterError,
-) {
+pub fn apply_failed(metrics: &Metrics, source: &SourceName, object: &ObjectKey, verb: SyncVerb, error: &ClusterError) {
     metrics.sync.wrote(source, verb, error.kind());
     let verb = verb.as_str();
     match error {
@@ -110,58 +104,58 @@ pub(crate) fn apply_failed(
 }
 
 /// A policy warns of an object, or only the API server can evaluate it.
-pub(crate) fn policy_note(source: &SourceName, object: &ObjectKey, note: &str) {
+pub fn policy_note(source: &SourceName, object: &ObjectKey, note: &str) {
     warn!(%source, %object, "{note}");
 }
 
 /// Logged once, until the reason changes.
-pub(crate) fn not_owned(source: &SourceName, object: &ObjectKey, reason: &str) {
+pub fn not_owned(source: &SourceName, object: &ObjectKey, reason: &str) {
     warn!(%source, %object, reason, "not applied: the object is refused, or does not belong to this source");
 }
 
 /// Logged once, until the reason changes.
-pub(crate) fn pack_in_use(source: &SourceName, object: &ObjectKey, reason: &str) {
+pub fn pack_in_use(source: &SourceName, object: &ObjectKey, reason: &str) {
     warn!(%source, %object, reason, "not applied: agents use this version of the PromptPack");
 }
 
 /// Logged once, until the reason changes.
-pub(crate) fn not_pruned(source: &SourceName, object: &ObjectKey, reason: &str) {
+pub fn not_pruned(source: &SourceName, object: &ObjectKey, reason: &str) {
     info!(%source, %object, reason, "not pruned, although git does not contain the object any more");
 }
 
-pub(crate) fn skipped_changed(source: &SourceName, commit: &CommitSha, change: &str) {
+pub fn skipped_changed(source: &SourceName, commit: &CommitSha, change: &str) {
     warn!(%source, commit = commit.short(), change, "a skipped object has changed");
 }
 
 /// Nothing is pruned until the next full sync.
-pub(crate) fn history_unread(source: &SourceName, error: &RepositoryError) {
+pub fn history_unread(source: &SourceName, error: &RepositoryError) {
     warn!(%source, error = %Chain(error), "cannot read the earlier versions of an unreadable file; not pruning");
 }
 
 /// The next rollout of a followed Deployment tries again.
-pub(crate) fn history_not_fetched(source: &SourceName, error: &RepositoryError) {
+pub fn history_not_fetched(source: &SourceName, error: &RepositoryError) {
     warn!(%source, error = %Chain(error), "cannot fetch the history of the branch");
 }
 
 /// The commit would delete too many objects.
-pub(crate) fn prune_stopped(source: &SourceName, commit: &CommitSha, reason: &str) {
+pub fn prune_stopped(source: &SourceName, commit: &CommitSha, reason: &str) {
     warn!(%source, %commit, reason, "not pruning");
 }
 
 /// Logged once, until the clusters change.
-pub(crate) fn rivals_found(source: &SourceName, rivals: &[ClusterName]) {
+pub fn rivals_found(source: &SourceName, rivals: &[ClusterName]) {
     if let Some((problem, hint)) = SourceStatus::rivalry(rivals) {
         warn!(%source, hint, "{problem}");
     }
 }
 
 /// `serin status` shows an old state of the sources.
-pub(crate) fn state_not_published(error: &str) {
+pub fn state_not_published(error: &str) {
     warn!(error, "cannot publish the state of the sources for `serin status`, retrying");
 }
 
 /// The settings do not contain `source` any more. Logged once, until its objects change.
-pub(crate) fn orphaned(source: &str, objects: &BTreeSet<ObjectKey>) {
+pub fn orphaned(source: &str, objects: &BTreeSet<ObjectKey>) {
     let mut names: Vec<String> = objects.iter().take(MAX_NAMES).map(ToString::to_string).collect();
     if objects.len() > MAX_NAMES {
         names.push("...".to_owned());

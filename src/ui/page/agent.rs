@@ -30,21 +30,21 @@ const MAX_DOTS: u32 = 24;
 
 /// What was read about an agent and one of its rollouts.
 #[derive(Default)]
-pub(crate) struct AgentDetails {
+pub struct AgentDetails {
     /// `None`: the agent was deleted.
-    pub(crate) view: Option<AgentView>,
-    pub(crate) rollout: Option<RolloutHistory>,
-    pub(crate) change: Option<Arc<VersionChange>>,
-    pub(crate) commits: Vec<CommitInfo>,
-    pub(crate) links: Option<RepositoryLinks>,
+    pub view: Option<AgentView>,
+    pub rollout: Option<RolloutHistory>,
+    pub change: Option<Arc<VersionChange>>,
+    pub commits: Vec<CommitInfo>,
+    pub links: Option<RepositoryLinks>,
     /// The config branch of the agent.
-    pub(crate) branch: Option<BranchName>,
+    pub branch: Option<BranchName>,
     /// Whether its source is a Helm chart, which `serin pack publish` cannot edit.
-    pub(crate) is_in_chart: bool,
+    pub is_in_chart: bool,
     /// What could not be read.
-    pub(crate) notes: Vec<String>,
+    pub notes: Vec<String>,
     /// Why a status branch that may have the rollout has never been read.
-    pub(crate) unread: Option<String>,
+    pub unread: Option<String>,
 }
 
 impl AgentDetails {
@@ -76,7 +76,7 @@ impl AgentDetails {
     }
 
     /// The commits whose subjects are shown.
-    pub(crate) fn named_commits(&self) -> BTreeSet<CommitSha> {
+    pub fn named_commits(&self) -> BTreeSet<CommitSha> {
         let decisions = self.view.iter().flat_map(|view| &view.decisions).flat_map(|decision| &decision.commit);
         self.commits_of_rollout().into_iter().map(|(_, commit)| commit).chain(decisions).cloned().collect()
     }
@@ -84,7 +84,7 @@ impl AgentDetails {
 
 #[derive(Template)]
 #[template(path = "agent.html")]
-pub(crate) struct AgentPage<'a> {
+pub struct AgentPage<'a> {
     frame: &'a PageFrame,
     agent: &'a AgentKey,
     health: Option<StateBadge>,
@@ -101,12 +101,7 @@ pub(crate) struct AgentPage<'a> {
 
 impl<'a> AgentPage<'a> {
     /// Without an `id`, it is the page of the agent.
-    pub(crate) fn new(
-        frame: &'a PageFrame,
-        agent: &'a AgentKey,
-        id: Option<&RolloutId>,
-        details: &'a AgentDetails,
-    ) -> Self {
+    pub fn new(frame: &'a PageFrame, agent: &'a AgentKey, id: Option<&RolloutId>, details: &'a AgentDetails) -> Self {
         let view = details.view.as_ref();
         let active =
             view.filter(|view| view.status.rollout.as_ref().is_some_and(|it| id.is_none_or(|id| it.id == *id)));

@@ -23,7 +23,7 @@ const MAX_DIFF_BYTES: usize = 20_000;
 
 #[derive(Template)]
 #[template(path = "cases.html")]
-pub(crate) struct CaseList {
+pub struct CaseList {
     cases: Vec<ShownCase>,
     counts: Vec<(StateBadge, usize)>,
 }
@@ -60,7 +60,7 @@ struct MarkedText {
 
 impl CaseList {
     /// Each case comes with the name of its metric.
-    pub(crate) fn new<'a>(cases: impl Iterator<Item = (&'a str, CaseTranscript)>) -> Self {
+    pub fn new<'a>(cases: impl Iterator<Item = (&'a str, CaseTranscript)>) -> Self {
         let shown = |(metric, transcript): (&str, CaseTranscript)| ShownCase {
             metric: metric.to_owned(),
             group: transcript.group(),

@@ -10,18 +10,18 @@ use crate::ui::page::links::{TextPiece, agent_path, message_pieces, rollout_path
 use crate::ui::page::{PageFrame, Paging, StateBadge, cause};
 
 /// Some rollouts of an agent, newest first.
-pub(crate) struct AgentPast {
+pub struct AgentPast {
     /// `None`: the agent was deleted.
-    pub(crate) health: Option<AgentHealth>,
-    pub(crate) rollouts: Vec<RolloutHistory>,
-    pub(crate) paging: Paging,
+    pub health: Option<AgentHealth>,
+    pub rollouts: Vec<RolloutHistory>,
+    pub paging: Paging,
     /// What could not be read.
-    pub(crate) notes: Vec<String>,
+    pub notes: Vec<String>,
 }
 
 #[derive(Template)]
 #[template(path = "history.html")]
-pub(crate) struct HistoryPage<'a> {
+pub struct HistoryPage<'a> {
     frame: &'a PageFrame,
     agent: &'a AgentKey,
     health: Option<StateBadge>,
@@ -29,7 +29,7 @@ pub(crate) struct HistoryPage<'a> {
 }
 
 impl<'a> HistoryPage<'a> {
-    pub(crate) fn new(frame: &'a PageFrame, agent: &'a AgentKey, past: &'a AgentPast) -> Self {
+    pub fn new(frame: &'a PageFrame, agent: &'a AgentKey, past: &'a AgentPast) -> Self {
         Self { frame, agent, health: past.health.map(StateBadge::of_health), past }
     }
 }

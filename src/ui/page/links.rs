@@ -28,23 +28,23 @@ pub(super) fn rollout_path(agent: &AgentKey, rollout: &RolloutId) -> String {
 }
 
 /// The permanent address of a rollout, or of the agent if there is none. `public` is `ui.url`.
-pub(crate) fn rollout_url(public: &Url, agent: &AgentKey, rollout: Option<&RolloutId>) -> String {
+pub fn rollout_url(public: &Url, agent: &AgentKey, rollout: Option<&RolloutId>) -> String {
     let path = rollout.map_or_else(|| agent_path(agent), |rollout| rollout_path(agent, rollout));
     format!("{}/{path}", public.as_str().trim_end_matches('/'))
 }
 
 /// The web address of a repository: http or https, and without credentials.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct RepositoryLinks(String);
+pub struct RepositoryLinks(String);
 
 impl RepositoryLinks {
     /// `page` is the address of the repository on a configured host.
-    pub(crate) fn of_page(page: String) -> Self {
+    pub fn of_page(page: String) -> Self {
         Self(page)
     }
 
     /// Assumes that the git server has web pages too. `None`: the repository is a directory.
-    pub(crate) fn of_address(address: &str) -> Option<Self> {
+    pub fn of_address(address: &str) -> Option<Self> {
         let address = RepoAddress::parse(address, Path::new("/")).ok()?;
         let mut url = Url::parse(&address.web_server()?).ok()?;
         url.set_path(address.path());

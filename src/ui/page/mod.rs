@@ -27,30 +27,30 @@ use crate::report::history::RolloutHistory;
 use crate::report::times::{absolute, distance};
 use crate::report::{AgentHealth, RolloutOutcome};
 
-pub(crate) use agent::{AgentDetails, AgentPage};
-pub(crate) use cases::CaseList;
-pub(crate) use history::{AgentPast, HistoryPage};
-pub(crate) use links::{RepositoryLinks, rollout_url};
-pub(crate) use list::ListPage;
-pub(crate) use overview::{AgentOverview, ListedAgent};
-pub(crate) use query::{ListQuery, Paging};
-pub(crate) use report::{MetricVerdict, ReportPage, ReportVerdict};
-pub(crate) use responses::ChangeTables;
+pub use agent::{AgentDetails, AgentPage};
+pub use cases::CaseList;
+pub use history::{AgentPast, HistoryPage};
+pub use links::{RepositoryLinks, rollout_url};
+pub use list::ListPage;
+pub use overview::{AgentOverview, ListedAgent};
+pub use query::{ListQuery, Paging};
+pub use report::{MetricVerdict, ReportPage, ReportVerdict};
+pub use responses::ChangeTables;
 
 /// How many problems of sources are on top of a page.
 const MAX_WARNINGS: usize = 10;
 
 /// What each page has around its content.
-pub(crate) struct PageFrame {
+pub struct PageFrame {
     /// The relative address of the list of agents, with a slash at its end.
-    pub(crate) root: String,
+    pub root: String,
     /// The name of the cluster or of the status branch.
-    pub(crate) place: String,
-    pub(crate) now: Timestamp,
+    pub place: String,
+    pub now: Timestamp,
     /// `None`: the agents were never read.
-    pub(crate) overview: Option<Arc<AgentOverview>>,
+    pub overview: Option<Arc<AgentOverview>>,
     /// Why the agents may be old.
-    pub(crate) outdated: Option<String>,
+    pub outdated: Option<String>,
 }
 
 impl PageFrame {
@@ -126,8 +126,8 @@ fn cause(rollout: &RolloutHistory) -> String {
 /// A request that has no view.
 #[derive(Template)]
 #[template(path = "error.html")]
-pub(crate) struct ErrorPage<'a> {
-    pub(crate) frame: &'a PageFrame,
-    pub(crate) title: &'a str,
-    pub(crate) message: String,
+pub struct ErrorPage<'a> {
+    pub frame: &'a PageFrame,
+    pub title: &'a str,
+    pub message: String,
 }

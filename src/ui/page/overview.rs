@@ -16,59 +16,59 @@ use crate::ui::page::RepositoryLinks;
 
 /// All agents, and what is wrong apart from them.
 #[derive(Default)]
-pub(crate) struct AgentOverview {
-    pub(crate) by_name: BTreeMap<AgentKey, Arc<ListedAgent>>,
+pub struct AgentOverview {
+    pub by_name: BTreeMap<AgentKey, Arc<ListedAgent>>,
     /// The agents that need a person come first. The further order is from bad to good health, then
     /// by name.
-    pub(crate) by_urgency: Vec<Arc<ListedAgent>>,
-    pub(crate) warnings: Vec<String>,
+    pub by_urgency: Vec<Arc<ListedAgent>>,
+    pub warnings: Vec<String>,
     /// Why the agents may be old.
-    pub(crate) outdated: Option<String>,
+    pub outdated: Option<String>,
     /// The status branch that they are from, and the time of its last commit.
-    pub(crate) written: Option<(BranchName, Timestamp)>,
-    pub(crate) links: BTreeMap<SourceName, RepositoryLinks>,
+    pub written: Option<(BranchName, Timestamp)>,
+    pub links: BTreeMap<SourceName, RepositoryLinks>,
     /// The config branch of each source.
-    pub(crate) branches: BTreeMap<SourceName, BranchName>,
+    pub branches: BTreeMap<SourceName, BranchName>,
 }
 
 impl AgentOverview {
-    pub(crate) fn with_agents(self, by_name: BTreeMap<AgentKey, Arc<ListedAgent>>) -> Self {
+    pub fn with_agents(self, by_name: BTreeMap<AgentKey, Arc<ListedAgent>>) -> Self {
         let mut by_urgency: Vec<_> = by_name.values().cloned().collect();
         by_urgency.sort_by_key(|agent| Reverse((agent.outlook.needs_person, agent.view.health)));
         Self { by_name, by_urgency, ..self }
     }
 
-    pub(crate) fn get(&self, agent: &AgentKey) -> Option<&Arc<ListedAgent>> {
+    pub fn get(&self, agent: &AgentKey) -> Option<&Arc<ListedAgent>> {
         self.by_name.get(agent)
     }
 }
 
 /// One agent, without what only its history knows.
-pub(crate) struct ListedAgent {
-    pub(crate) view: AgentView,
+pub struct ListedAgent {
+    pub view: AgentView,
     pub(super) outlook: AgentOutlook,
     /// The start of its rollout in progress. Only the cluster has it.
-    pub(crate) start: Option<RolloutStart>,
+    pub start: Option<RolloutStart>,
 }
 
 impl ListedAgent {
-    pub(crate) fn new(view: AgentView, start: Option<RolloutStart>) -> Self {
+    pub fn new(view: AgentView, start: Option<RolloutStart>) -> Self {
         Self { outlook: view.outlook(), view, start }
     }
 
-    pub(crate) fn source(&self) -> Option<SourceName> {
+    pub fn source(&self) -> Option<SourceName> {
         self.view.status.labels.get(SOURCE_LABEL).map(SourceName::new)
     }
 
     /// The rollout in progress, or else the last one.
-    pub(crate) fn latest_rollout(&self) -> Option<&RolloutId> {
+    pub fn latest_rollout(&self) -> Option<&RolloutId> {
         let status = &self.view.status;
         status.rollout.as_ref().map(|it| &it.id).or(status.last_outcome.as_ref().map(|last| &last.rollout))
     }
 
     /// The history of a rollout, with what the status knows and the status branch does not yet.
     /// `None`: the status is not about this rollout.
-    pub(crate) fn rollout(&self, id: &RolloutId, on_branch: Option<RolloutHistory>) -> Option<RolloutHistory> {
+    pub fn rollout(&self, id: &RolloutId, on_branch: Option<RolloutHistory>) -> Option<RolloutHistory> {
         let status = &self.view.status;
         let active = status.rollout.as_ref().filter(|rollout| rollout.id == *id);
         let last = status.last_outcome.as_ref().filter(|last| last.rollout == *id);

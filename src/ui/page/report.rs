@@ -12,22 +12,22 @@ const SCRIPT: &str = include_str!("../assets/cases.js");
 
 #[derive(Template)]
 #[template(path = "report.html")]
-pub(crate) struct ReportPage {
+pub struct ReportPage {
     /// The name of the RolloutAnalysis.
-    pub(crate) template: String,
-    pub(crate) verdict: ReportVerdict,
-    pub(crate) metrics: Vec<MetricVerdict>,
-    pub(crate) changes: ChangeTables,
-    pub(crate) cases: CaseList,
+    pub template: String,
+    pub verdict: ReportVerdict,
+    pub metrics: Vec<MetricVerdict>,
+    pub changes: ChangeTables,
+    pub cases: CaseList,
 }
 
-pub(crate) struct MetricVerdict {
-    pub(crate) verdict: ReportVerdict,
-    pub(crate) lines: Vec<String>,
+pub struct MetricVerdict {
+    pub verdict: ReportVerdict,
+    pub lines: Vec<String>,
 }
 
 #[derive(Clone, Copy)]
-pub(crate) enum ReportVerdict {
+pub enum ReportVerdict {
     Passed,
     Failed,
     NoResult,

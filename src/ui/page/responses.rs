@@ -6,7 +6,7 @@ use crate::rollout::state::response_changes::{ChangeRow, ResponseChanges};
 
 #[derive(Template)]
 #[template(path = "responses.html")]
-pub(crate) struct ChangeTables {
+pub struct ChangeTables {
     tables: Vec<ChangeTable>,
 }
 
@@ -17,7 +17,7 @@ struct ChangeTable {
 
 impl ChangeTables {
     /// Takes the name of each metric, with its changes if it has `compareResponses`.
-    pub(crate) fn new<'a>(metrics: impl Iterator<Item = (&'a str, Option<&'a ResponseChanges>)>) -> Self {
+    pub fn new<'a>(metrics: impl Iterator<Item = (&'a str, Option<&'a ResponseChanges>)>) -> Self {
         let table = |(metric, changes): (&str, Option<&ResponseChanges>)| {
             Some(ChangeTable { metric: metric.to_owned(), rows: changes?.rows() })
         };

@@ -26,7 +26,7 @@ const FETCH_INTERVAL: Duration = Duration::from_secs(5);
 pub(super) const GIT_PATIENCE: Duration = Duration::from_secs(2);
 
 /// The status branch of one repository.
-pub(crate) struct HistoryBranch {
+pub struct HistoryBranch {
     pub(super) repository: Arc<dyn Repository>,
     pub(super) name: BranchName,
     pub(super) links: Option<RepositoryLinks>,
@@ -49,7 +49,7 @@ pub(super) struct BranchFiles {
 }
 
 impl HistoryBranch {
-    pub(crate) fn new(
+    pub fn new(
         repository: Arc<dyn Repository>,
         name: BranchName,
         links: Option<RepositoryLinks>,

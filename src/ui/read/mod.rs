@@ -25,7 +25,7 @@ use crate::report::view::AgentView;
 use crate::report::{SourceStatus, missing_agents, problem_of};
 use crate::ui::page::{AgentOverview, ListedAgent, PageFrame, RepositoryLinks};
 
-pub(crate) use branch::HistoryBranch;
+pub use branch::HistoryBranch;
 
 /// How often the agents are read while a page is open.
 const READ_INTERVAL: Duration = Duration::from_secs(1);
@@ -35,16 +35,16 @@ const PATIENCE: Duration = Duration::from_secs(20);
 
 /// What is known about Serin and its sources.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct SourcesReport {
-    pub(crate) sources: Vec<SourceStatus>,
-    pub(crate) warnings: Vec<String>,
+pub struct SourcesReport {
+    pub sources: Vec<SourceStatus>,
+    pub warnings: Vec<String>,
     /// Why the agents may be old.
-    pub(crate) outdated: Option<String>,
+    pub outdated: Option<String>,
 }
 
 /// Tells the state of the sources, without a request to a server.
 #[async_trait]
-pub(crate) trait SourcesReader: Send + Sync {
+pub trait SourcesReader: Send + Sync {
     async fn report(&self) -> SourcesReport;
 
     /// The last rollouts of an agent that this process has run, oldest first.
@@ -62,7 +62,7 @@ impl SourcesReader for parking_lot::Mutex<SourcesReport> {
 }
 
 /// Everything that the pages read.
-pub(crate) struct PageReader {
+pub struct PageReader {
     /// What the header calls the cluster.
     place: String,
     /// `None`: the agents are those on the first status branch.
@@ -78,7 +78,7 @@ pub(crate) struct PageReader {
 
 impl PageReader {
     /// `cluster` must watch all kinds that the pages read. Otherwise each read is a request.
-    pub(crate) fn new(
+    pub fn new(
         place: String,
         cluster: Option<Arc<dyn ClusterReader>>,
         branches: Vec<HistoryBranch>,

@@ -29,7 +29,7 @@ fn shared_objects_belong_to_the_stable_track() {
     for (side, objects) in
         [(AgentSide::Stable, fixture.render(AgentSide::Stable).unwrap()), (AgentSide::Candidate, candidate)]
     {
-        let keys = keys(&AgentKey::new("shop", "support"), side);
+        let keys = version_keys(&AgentKey::new("shop", "support"), side);
         assert_eq!(keys[0].kind, crate::object::Kind::DEPLOYMENT, "the Deployment is deleted first");
         assert!(objects.iter().all(|object| keys.contains(&object.key())));
     }
@@ -147,6 +147,6 @@ fn the_role_is_bound_to_the_service_account_of_the_pods() {
 #[test]
 fn the_tracks_share_no_object_names() {
     let agent = AgentKey::new("shop", "support");
-    let stable = keys(&agent, AgentSide::Stable);
-    assert!(keys(&agent, AgentSide::Candidate).iter().all(|key| !stable.contains(key)));
+    let stable = version_keys(&agent, AgentSide::Stable);
+    assert!(version_keys(&agent, AgentSide::Candidate).iter().all(|key| !stable.contains(key)));
 }

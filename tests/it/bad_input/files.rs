@@ -11,12 +11,12 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 
-use jiff::SignedDuration;
 use serin::git::mirror::{Mirror, MirrorSettings};
-use serin::git::{Access, Author, NetworkLimits, RepoAddress, Revision};
-use serin::ids::{BranchName, SourceName, TreePath};
-use serin::manifest::{Namespaces, Rules, Schemas};
-use serin::reconcile::source::{Source, SourceOptions};
+use serin::git::{Access, NetworkLimits, RepoAddress, Revision};
+use serin::ids::BranchName;
+use serin::manifest::{Namespaces, Rules};
+use serin::reconcile::sources::Source;
+use serin::settings::SourceOptions;
 
 use crate::support::git_clone::{git_with_input, hermetic_git};
 use crate::support::git_server::{GitServer, Protocol};
@@ -66,21 +66,12 @@ fn source(directory: &Path, path: &str) -> Source {
         limits: NetworkLimits::default(),
     };
     let options = SourceOptions {
-        name: SourceName::new("main"),
-        root: TreePath::new(path),
         branch: None,
-        annotates_outcomes: false,
-        requires_signatures: false,
-        author: Author { name: "Serin".into(), email: "serin@example.com".into() },
-        tenant: None,
-        adopt_from: Vec::new(),
-        max_prune_percent: 50,
         rules: Rules { namespaces: Namespaces::Only(["shop".to_owned()].into()), ..Rules::default() },
-        policies: Arc::default(),
-        poll_interval: SignedDuration::from_secs(60),
         status: None,
+        ..SourceOptions::unrestricted("main", path)
     };
-    Source::new(options, Arc::new(Mirror::open(settings).unwrap()), Arc::new(Schemas::embedded()))
+    Source::new(options, Arc::new(Mirror::open(settings).unwrap()))
 }
 
 #[tokio::test]
@@ -155,7 +146,7 @@ async fn a_fixed_file_allows_pruning_again() {
     git(&directory, &["commit", "--quiet", "--all", "--message", "mend"]);
     let tip = source.repository.fetch().await.unwrap();
     let loaded = source.load(&tip).await.unwrap();
-    assert!(loaded.desired.allows_pruning() && loaded.desired.is_clean());
+    assert!(loaded.desired.allows_pruning() && !loaded.desired.diagnostics.iter().any(|found| found.is_error()));
     assert_eq!(loaded.desired.objects.len(), 2);
 }
 

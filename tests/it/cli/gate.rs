@@ -294,7 +294,7 @@ async fn the_error_rate_counts_only_the_chats_of_one_version() {
         let text = fs::read_to_string(directory.path().join("deploy/assistant-errors.yaml")).unwrap();
         let text = text.replace("{{args.agent}}", "assistant").replace("{{args.namespace}}", namespace);
         let template = serin::object::Object::from_value(serde_saphyr::from_str(&text).unwrap()).unwrap();
-        let query = serin::api::RolloutAnalysis::read(&template).unwrap().metrics[0].query.describe();
+        let query = serin::api::analysis::RolloutAnalysis::read(&template).unwrap().metrics[0].query.describe();
         let query = query.replace("$__range", "1m");
         assert!(prometheus.returns_data(&format!("{query} == 0.5")).await, "{query}");
         assert!(prometheus.returns_data(&format!("{} == 0", query.replace("-canary", ""))).await, "{query}");

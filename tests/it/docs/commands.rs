@@ -2,7 +2,7 @@
 
 use clap::{Command, CommandFactory as _};
 use regex::Regex;
-use serin::cli::Cli;
+use serin::cli::command::Cli;
 
 use super::check_or_update;
 use crate::cli::program;

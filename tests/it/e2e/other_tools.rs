@@ -7,7 +7,8 @@ use serde_json::{Value, json};
 use serin::clock::Clock;
 use serin::ids::{AgentKey, TreePath};
 use serin::object::{Object, ObjectKey};
-use serin::simulation::{Simulation, source};
+use serin::settings::SourceOptions;
+use serin::simulation::Simulation;
 
 use crate::support::helm::render;
 use crate::support::process::scratch;
@@ -56,7 +57,8 @@ fn run(simulation: &mut Simulation) {
 
 /// A cluster whose agent was applied by another tool. The PromptPacks are in git.
 fn with_agent_of_another_tool() -> Simulation {
-    let mut simulation = Simulation::new("2026-01-01T00:00:00Z".parse().unwrap(), vec![source("agents", "")]);
+    let mut simulation =
+        Simulation::new("2026-01-01T00:00:00Z".parse().unwrap(), vec![SourceOptions::unrestricted("agents", "")]);
     simulation.push("Add packs", [(TreePath::new("packs.yaml"), Some(PACKS.into()))].into());
     let agent = Object::from_value(serde_saphyr::from_str(AGENT).unwrap()).unwrap();
     simulation.cluster.create("another-tool", &agent).unwrap();

@@ -8,8 +8,10 @@ use serin::cluster::simulated::SimulatedCluster;
 use serin::git::simulated::SimulatedRepository;
 use serin::ids::{AgentKey, CommitSha, Uid, Weight};
 use serin::object::{Kind, Object, ObjectKey};
-use serin::rollout::on_edit::rolls_out_edits;
-use serin::rollout::{ActiveRollout, Phase, RejectedCandidate, RolloutState, RoutingMode};
+use serin::rollout::rules::on_edit::rolls_out_edits;
+use serin::rollout::state::candidates::RejectedCandidate;
+use serin::rollout::state::routing::Routing;
+use serin::rollout::{ActiveRollout, Phase, RolloutState};
 
 use super::invariants::{had_version, has_crashing_image, state, total_replicas, version};
 use super::people::{People, is_good};
@@ -153,7 +155,7 @@ impl AgentInvariants {
         self.reject(known);
         let proven = known.proven.iter().map(|versions| {
             let mut object = Object::bare(&ObjectKey::agent(&self.agent));
-            object.set(&["spec"], versions.clone());
+            object.set(&["spec"], serde_json::json!(versions));
             version(&object)
         });
         self.proven = proven.collect();
@@ -238,7 +240,7 @@ impl AgentInvariants {
         let is_new = candidate.is_some() && !self.candidate.exists;
         if !is_hidden
             && (is_new || was_hidden && candidate.is_some())
-            && state.active.as_ref().is_some_and(|it| matches!(it.routing, RoutingMode::Gateway(_)))
+            && state.active.as_ref().is_some_and(|it| it.routing.mode() == Some("gateway"))
         {
             return Err("the Service selects a candidate that only the gateway may reach".to_owned());
         }
@@ -276,7 +278,7 @@ impl AgentInvariants {
             let recorded = cluster.live(&ObjectKey::agent_rollout(&self.agent));
             let has_waited = recorded.is_some_and(|it| it.at("/status/pods/rollbackWaitsSince").is_some());
             let takes_traffic = |rollout: &ActiveRollout| {
-                let shares_pods = matches!(rollout.routing, RoutingMode::ReplicaWeighted | RoutingMode::Unrouted);
+                let shares_pods = matches!(rollout.routing, Routing::ReplicaWeighted | Routing::Unrouted);
                 covered * 2 >= total || covered > 0 && (has_waited || !shares_pods) || was_room_limited
             };
             let may_go = match &state.active {
@@ -297,8 +299,7 @@ impl AgentInvariants {
         });
         if candidate.desired > self.candidate.desired
             && !is_scale_down
-            && let Some(rollout) =
-                state.active.as_ref().filter(|rollout| rollout.routing == RoutingMode::ReplicaWeighted)
+            && let Some(rollout) = state.active.as_ref().filter(|rollout| rollout.routing == Routing::ReplicaWeighted)
             && let Some(weight) = allowed_weight(rollout)
         {
             let allowed = weight.nearest_pods(u32::try_from(most(|observation| observation.total)).unwrap().max(1));
@@ -334,7 +335,7 @@ impl AgentInvariants {
                 _ => Ok(()),
             },
             None if self.candidate.desired > 0
-                && state.active.as_ref().is_some_and(|rollout| rollout.routing == RoutingMode::Mesh) =>
+                && state.active.as_ref().is_some_and(|rollout| rollout.routing.mode() == Some("mesh")) =>
             {
                 Err("the candidate has pods without routes".to_owned())
             }

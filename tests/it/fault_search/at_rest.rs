@@ -40,7 +40,7 @@ pub(super) fn check(simulation: &Simulation) -> Result<(), String> {
     };
     let key = agent(manifest.name());
     let recorded = state(cluster, &key);
-    let wanted = ClusterManifest::new(manifest, &recorded).object;
+    let wanted = ClusterManifest::of(manifest, &recorded).object;
     let live = cluster.live(&ObjectKey::agent(&key)).ok_or("the agent does not exist")?;
     for field in ["promptPackRef", "rollout", "runtime", "podOverrides"] {
         let of = |object: &Object| object.at("/spec").and_then(|spec| spec.get(field)).cloned();

@@ -11,7 +11,8 @@ use serin::cluster::simulated::{PodBehaviour, SimulatedCluster};
 use serin::ids::{BranchName, CommitSha, MetricValue, TreePath};
 use serin::object::{Kind, ObjectKey};
 use serin::rollout::MeasuredValue;
-use serin::simulation::{Simulation, source};
+use serin::settings::SourceOptions;
+use serin::simulation::Simulation;
 
 use super::at_rest::{candidate_deployment, stable_deployment};
 use super::desired::{NAMES, SECRET};
@@ -125,7 +126,8 @@ impl Run {
     /// Deploys the agents without faults.
     fn new(seed: u64) -> Self {
         let mut random = SeededRandom::new(seed);
-        let mut simulation = Simulation::new("2026-01-01T00:00:00Z".parse().unwrap(), vec![source("main", "prod")]);
+        let mut simulation =
+            Simulation::new("2026-01-01T00:00:00Z".parse().unwrap(), vec![SourceOptions::unrestricted("main", "prod")]);
         let startup = startup(&mut random);
         simulation.cluster.set_pod_script(Box::new(move |_, _| PodBehaviour::ReadyAfter(startup)));
         let cluster = Arc::clone(&simulation.cluster);

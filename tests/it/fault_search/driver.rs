@@ -12,7 +12,8 @@ use serin::ids::CommitSha;
 use serin::object::ObjectKey;
 use serin::reconcile::Task;
 use serin::rollout::Phase;
-use serin::simulation::{Simulation, source};
+use serin::settings::SourceOptions;
+use serin::simulation::Simulation;
 
 use super::at_rest::{self, candidate_deployment, stable_deployment};
 use super::desired::{CRASHING, DesiredAgent, NAMES};
@@ -156,7 +157,10 @@ impl Driver {
     fn new(seed: u64) -> Self {
         let mut random = SeededRandom::new(seed);
         let has_neighbour = seed.is_multiple_of(3);
-        let sources = has_neighbour.then(|| source("base", "base")).into_iter().chain([source("main", "prod")]);
+        let sources = has_neighbour
+            .then(|| SourceOptions::unrestricted("base", "base"))
+            .into_iter()
+            .chain([SourceOptions::unrestricted("main", "prod")]);
         let mut simulation = Simulation::new(start(), sources.collect());
         if has_neighbour {
             lasting::push_neighbour(&simulation, 1);

@@ -7,7 +7,8 @@ use serin::cluster::simulated::{PodBehaviour, PodCount, PodView};
 use serin::ids::TreePath;
 use serin::manifest::Rules;
 use serin::object::{Kind, ObjectKey};
-use serin::simulation::{Simulation, source};
+use serin::settings::SourceOptions;
+use serin::simulation::Simulation;
 
 use super::at_rest::stable_deployment;
 use super::people::startup;
@@ -92,7 +93,7 @@ fn available(pods: &[PodView]) -> usize {
 
 impl Hotfix {
     fn new(replicas: usize, routing: &str, weight: &str) -> Self {
-        let mut source = source("main", "prod");
+        let mut source = SourceOptions::unrestricted("main", "prod");
         source.rules = Rules::default();
         let simulation = Simulation::new("2026-01-01T00:00:00Z".parse().unwrap(), vec![source]);
         simulation.set_mesh("prod", routing.contains("mesh"));

@@ -12,7 +12,7 @@ use serin::ids::{AgentKey, BranchName, CommitSha};
 use serin::object::{Object, ObjectKey};
 use serin::report::AgentStatus;
 use serin::rollout::RolloutState;
-use serin::rollout::on_edit::rolls_out_edits;
+use serin::rollout::rules::on_edit::rolls_out_edits;
 use serin::status_branch::{parse, status_path};
 
 use super::agent_invariants::AgentInvariants;

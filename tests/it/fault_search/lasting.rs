@@ -120,7 +120,7 @@ pub(super) fn check(simulation: &mut Simulation, refusals: &Refusals, has_neighb
     if status(&key).is_none_or(|status| status.health() != AgentHealth::Healthy) {
         return Ok(goes_on);
     }
-    let wanted = ClusterManifest::new(manifest, &state(cluster, &key)).object;
+    let wanted = ClusterManifest::of(manifest, &state(cluster, &key)).object;
     let live = cluster.live(&ObjectKey::agent(&key)).ok_or("a healthy agent does not exist")?;
     let pods: Vec<_> = cluster.pods().into_iter().filter(|pod| pod.deployment.name.starts_with(&key.name)).collect();
     let digest = state(cluster, &key).stable.map(|stable| stable.digest.to_string());

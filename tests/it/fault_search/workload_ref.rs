@@ -12,7 +12,8 @@ use serin::ids::{MetricValue, TreePath, Uid};
 use serin::manifest::{KindRule, Rules};
 use serin::object::{Kind, Object, ObjectKey};
 use serin::rollout::MeasuredValue;
-use serin::simulation::{Simulation, source};
+use serin::settings::SourceOptions;
+use serin::simulation::Simulation;
 
 use super::at_rest::{candidate_deployment, stable_deployment};
 use super::faults::is_write;
@@ -186,7 +187,7 @@ struct Run {
 impl Run {
     /// The team runs its Deployment. Git has its manifests, but no agent yet.
     fn new(setup: Setup) -> Self {
-        let mut source = source("main", "prod");
+        let mut source = SourceOptions::unrestricted("main", "prod");
         source.rules = Rules { adopt_kinds: vec![KindRule::Any], ..Rules::default() };
         let simulation = Simulation::new("2026-01-01T00:00:00Z".parse().unwrap(), vec![source]);
         simulation.cluster.set_pod_script(Box::new(move |_, template| match template.to_string().contains("broken") {

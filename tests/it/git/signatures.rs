@@ -6,9 +6,8 @@ use std::sync::Arc;
 use serin::git::mirror::Mirror;
 use serin::git::{Access, Author, NewCommit, Publication, PublishOutcome, Repository, RepositoryError};
 use serin::ids::{BranchName, CommitSha, TreePath};
-use serin::manifest::Schemas;
-use serin::reconcile::source::Source;
-use serin::simulation;
+use serin::reconcile::sources::Source;
+use serin::settings::SourceOptions;
 
 use crate::support::git_clone::{Clone, hermetic_git};
 use crate::support::git_remotes::{noon, settings};
@@ -74,7 +73,7 @@ async fn commits_of_serin_on_the_config_branch_have_a_signature_that_git_verifie
 async fn the_last_commit_with_a_valid_signature_stays_until_a_signed_one_follows() {
     let keys = SigningKeys::new(&["ann", "stranger", "serin"], &["ann", "serin"]);
     let (_, clone, mirror) = repository(&keys, "ann", "serin");
-    let source = Source::new(simulation::source("main", ""), Arc::new(mirror), Arc::new(Schemas::embedded()));
+    let source = Source::new(SourceOptions::unrestricted("main", ""), Arc::new(mirror));
     let load = async || source.load(&source.repository.fetch().await.unwrap()).await.map(|_| ());
     let loaded = || source.loaded().unwrap().commit.to_string();
     load().await.unwrap();

@@ -10,8 +10,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serin::git::{Access, RepoAddress, SecretLocation};
 use serin::git_host::{
-    CommitState, CommitStatus, GitHost, GitHubApp, HostFault, HostKind, HostSettings, MergeMethod, RequestState,
-    RequestText,
+    CommitState, CommitStatus, GITEA, GITHUB, GITLAB, GitHost, GitHubApp, HostFault, HostProgram, HostSettings,
+    MergeMethod, RequestState, RequestText,
 };
 use serin::ids::{BranchName, CommitSha};
 
@@ -19,11 +19,11 @@ use crate::support::gitea::Gitea;
 use crate::support::{poll, process};
 use server::HostServer;
 
-fn settings(kind: HostKind, repo: &str, token: &str) -> HostSettings {
+fn settings(program: &'static HostProgram, repo: &str, token: &str) -> HostSettings {
     let file = process::scratch("token").join("token");
     std::fs::write(&file, token).unwrap();
     let access = Access { token: Some(SecretLocation::File(file)), ..Access::default() };
-    HostSettings::new(kind, &RepoAddress::parse(repo, "/".as_ref()).unwrap(), None, access).unwrap()
+    program.settings(&RepoAddress::parse(repo, "/".as_ref()).unwrap(), None, access).unwrap()
 }
 
 /// `main` is protected and requires the check `ci`. A page has two items. `push` creates a branch,
@@ -78,9 +78,9 @@ async fn contract(host: &dyn GitHost, push: impl Fn(&str) -> String, tip: impl F
 
 #[tokio::test]
 async fn github_and_gitlab_keep_the_contract() {
-    for kind in [HostKind::GitHub, HostKind::GitLab] {
-        let server = HostServer::start(kind);
-        let host = settings(kind, &server.repo(), &server.state().token).client();
+    for program in [&GITHUB, &GITLAB] {
+        let server = HostServer::start(program);
+        let host = settings(program, &server.repo(), &server.state().token).client();
         contract(host.as_ref(), |name| server.push(name), || server.state().tip.clone()).await;
     }
 }
@@ -100,14 +100,14 @@ async fn gitea_keeps_the_contract() {
         commit
     };
     let tip = || clone.git(&["ls-remote", "origin", "refs/heads/main"])[..40].to_owned();
-    contract(settings(HostKind::Gitea, &gitea.repo(), &gitea.token).client().as_ref(), push, tip).await;
+    contract(settings(&GITEA, &gitea.repo(), &gitea.token).client().as_ref(), push, tip).await;
 }
 
 #[tokio::test]
 async fn a_limit_is_a_pause_and_a_new_token_needs_no_restart() {
-    for kind in [HostKind::GitHub, HostKind::GitLab] {
-        let server = HostServer::start(kind);
-        let settings = settings(kind, &server.repo(), "expired");
+    for program in [&GITHUB, &GITLAB] {
+        let server = HostServer::start(program);
+        let settings = settings(program, &server.repo(), "expired");
         let (host, main) = (settings.client(), BranchName::new("main"));
         let refused = host.open_requests(&main).await.unwrap_err();
         assert!(refused.fault == HostFault::Refused(401) && !refused.why.contains("expired"), "{refused:?}");
@@ -122,12 +122,12 @@ async fn a_limit_is_a_pause_and_a_new_token_needs_no_restart() {
 #[tokio::test]
 #[ignore = "needs openssl"]
 async fn an_app_proves_its_key_and_replaces_a_revoked_token() {
-    let (server, directory) = (HostServer::start(HostKind::GitHub), process::scratch("app"));
+    let (server, directory) = (HostServer::start(&GITHUB), process::scratch("app"));
     let openssl = |line: &str| Command::new("openssl").args(line.split(' ')).current_dir(&directory).output().unwrap();
     // GitHub hands out keys in this format.
     assert!(openssl("genrsa -traditional -out key 2048").status.success());
     let app = Some(GitHubApp { id: "7".to_owned(), key_file: directory.join("key") });
-    let host = HostSettings { app, ..settings(HostKind::GitHub, &server.repo(), "") }.client();
+    let host = HostSettings { app, ..settings(&GITHUB, &server.repo(), "") }.client();
     for (token, logins) in [("first", 1), ("first", 1), ("second", 2)] {
         server.state().token = token.to_owned();
         assert_eq!(host.open_requests(&BranchName::new("main")).await, Ok(Vec::new()));

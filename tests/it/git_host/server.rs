@@ -8,7 +8,7 @@ use axum::Router;
 use axum::http::{HeaderMap, Method, Uri};
 use axum::response::Response;
 use serde_json::{Value, json};
-use serin::git_host::HostKind;
+use serin::git_host::{GITLAB, HostProgram};
 
 use crate::support::http_server::HttpServer;
 
@@ -46,8 +46,8 @@ type Query = BTreeMap<String, String>;
 type Answer = (u16, Value);
 
 impl HostServer {
-    pub(super) fn start(kind: HostKind) -> Self {
-        let mut state = State { token: "hush".to_owned(), is_gitlab: kind == HostKind::GitLab, ..State::default() };
+    pub(super) fn start(program: &'static HostProgram) -> Self {
+        let mut state = State { token: "hush".to_owned(), is_gitlab: *program == GITLAB, ..State::default() };
         // Anybody can open a request from a fork, with any name of a branch.
         state.requests.push(Request {
             branch: "serin/a/1".to_owned(),

@@ -2,7 +2,7 @@
 //!
 //! `tests/fixtures/releases/<version>` has what a release leaves behind when it stops in the middle
 //! of several rollouts. The files of a release never change. Those of the current version must be
-//! what it writes. `offered.yaml` lists what scripts could use of a release.
+//! what it writes.
 //!
 //! `src/reconcile/tests/releases` tests the subdirectories, and `states.yaml`.
 
@@ -10,7 +10,6 @@ mod answers;
 mod c76c927;
 mod fixtures;
 mod mirror;
-mod offered;
 mod repository;
 mod snapshot;
 
@@ -25,7 +24,8 @@ use serin::ids::{AgentKey, BranchName, MetricValue, TreePath};
 use serin::object::{Kind, ObjectKey};
 use serin::report::RolloutHistory;
 use serin::rollout::{MeasuredValue, RolloutState};
-use serin::simulation::{Simulation, source};
+use serin::settings::SourceOptions;
+use serin::simulation::Simulation;
 use serin::status_branch;
 use sha2::{Digest as _, Sha256};
 
@@ -101,7 +101,7 @@ fn run(simulation: &mut Simulation, minutes: i64) {
 }
 
 fn new_simulation(start: Timestamp) -> Simulation {
-    let simulation = Simulation::new(start, vec![source("main", "")]);
+    let simulation = Simulation::new(start, vec![SourceOptions::unrestricted("main", "")]);
     let value = MeasuredValue { value: MetricValue::new(0.9).unwrap(), warnings: Vec::new() };
     simulation.metrics.set_script(Box::new(move |_| Ok(value.clone())));
     simulation
@@ -244,10 +244,13 @@ fn an_upgrade_changes_no_pods_and_no_state() {
             assert_eq!(pods.get(&name), Some(&spec), "{}: {name}", release.display());
         }
         for ((name, ..), before) in AGENTS.iter().zip(states) {
-            let mut after = state(&simulation, name);
+            let after = state(&simulation, name);
+            let mut after = serde_json::json!(after);
+            let before = serde_json::json!(before);
             // The only addition: since when stable runs its version.
-            for (after, before) in after.proven.iter_mut().zip(&before.proven) {
-                after.as_object_mut().unwrap().retain(|key, _| key != "release" || before.get(key).is_some());
+            for (index, proven) in after["proven"].as_array_mut().unwrap().iter_mut().enumerate() {
+                let known = &before["proven"][index];
+                proven.as_object_mut().unwrap().retain(|key, _| key != "release" || known.get(key).is_some());
             }
             assert_eq!(after, before, "{}: {name}", release.display());
         }

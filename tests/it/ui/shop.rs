@@ -13,7 +13,8 @@ use serin::measure::SimulatedMetrics;
 use serin::reconcile::daemon::StopReason;
 use serin::reconcile::daemon::serve::DaemonProcess;
 use serin::rollout::MeasuredValue;
-use serin::settings::{Environment, GivenSettings, SettingsUse, load};
+use serin::settings::resolve::load;
+use serin::settings::{Environment, GivenSettings, SettingsUse};
 use serin::telemetry::Metrics;
 use serin::workload::AgentSide;
 
@@ -64,7 +65,7 @@ impl Shop {
         let loaded = load(file.to_str(), GivenSettings::default(), &Environment::default(), SettingsUse::Daemon);
         let settings = loaded.unwrap().settings;
         let process =
-            DaemonProcess::new(&settings, shop.metrics(), Metrics::new(), Arc::new(SystemClock)).await.unwrap();
+            DaemonProcess::open(&settings, shop.metrics(), Metrics::new(), Arc::new(SystemClock)).await.unwrap();
         let ready = |_: &_, _: &_| PodBehaviour::ReadyAfter(SignedDuration::from_millis(200));
         process.simulated_cluster().unwrap().set_pod_script(Box::new(ready));
         shop.port = process.page_address().unwrap().port();

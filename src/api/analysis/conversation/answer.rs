@@ -11,49 +11,49 @@ use crate::object::non_null;
 use crate::text::shorten;
 
 /// The tags within which models write their reasoning.
-pub(crate) const REASONING_TAGS: [&str; 4] = ["think", "thinking", "thought", "reasoning"];
+pub const REASONING_TAGS: [&str; 4] = ["think", "thinking", "thought", "reasoning"];
 
 /// The reply of an agent to one message.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Answer {
-    pub(crate) text: String,
-    pub(crate) reading: TextReading,
+pub struct Answer {
+    pub text: String,
+    pub reading: TextReading,
     /// Whether Serin has joined the text from alternating fields, so that it may be garbled.
-    pub(crate) is_mixed: bool,
+    pub is_mixed: bool,
     /// The time from the message to the end of the answer.
-    pub(crate) latency: Duration,
+    pub latency: Duration,
     /// The tools that the agent has called, in order. Empty if the protocol does not show them.
-    pub(crate) tool_calls: Vec<ToolCall>,
+    pub tool_calls: Vec<ToolCall>,
     /// The `toolCallsPath` that would select calls in the response, if the turn searches for one.
-    pub(crate) path_of_calls: Option<String>,
-    pub(crate) tokens: TokenCounts,
+    pub path_of_calls: Option<String>,
+    pub tokens: TokenCounts,
     /// What the tokens cost. `None` without their counts or their prices.
-    pub(crate) cost: Option<f64>,
+    pub cost: Option<f64>,
     /// Whether its stream has ended without the end marker of its format. Either the stream was cut
     /// off, or the agent sends no marker.
-    pub(crate) lacks_end: bool,
+    pub lacks_end: bool,
     /// Whether the response says that it comes from a cache.
-    pub(crate) is_cached: bool,
-    pub(crate) unshown: UnshownData,
+    pub is_cached: bool,
+    pub unshown: UnshownData,
     /// With `compareResponses`, whether the response says why the model has stopped.
-    pub(crate) has_stop_reason: bool,
+    pub has_stop_reason: bool,
     /// With `compareResponses`, what the response carries besides the text.
-    pub(crate) traits: ResponseTraits,
+    pub traits: ResponseTraits,
     /// With a simulated user, the turns that this answer joins.
-    pub(crate) exchanges: Vec<Exchange>,
+    pub exchanges: Vec<Exchange>,
 }
 
 /// A message of a simulated user, and its answer.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Exchange {
-    pub(crate) message: String,
-    pub(crate) text: String,
-    pub(crate) tool_calls: Vec<ToolCall>,
+pub struct Exchange {
+    pub message: String,
+    pub text: String,
+    pub tool_calls: Vec<ToolCall>,
 }
 
 /// How sure Serin is that the text of an answer is what a user reads.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum TextReading {
+pub enum TextReading {
     /// The text is where answers are. If it is empty, the agent has said nothing.
     #[default]
     Clear,
@@ -68,30 +68,30 @@ pub(crate) enum TextReading {
 
 /// What a stream contains besides the text that a user reads. It is never quoted.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct UnshownData {
+pub struct UnshownData {
     /// What `answerPath` selects in tool events. Without that path, the data of all events.
     /// It can be as large as the stream, so it is kept only until the turn is graded.
-    pub(crate) text: String,
+    pub text: String,
     /// Without `answerPath`, the tools that the events name.
-    pub(crate) tools: Vec<String>,
+    pub tools: Vec<String>,
     /// Whether Serin has only chosen the most likely of several texts.
-    pub(crate) may_have_answer: bool,
+    pub may_have_answer: bool,
 }
 
 /// The tokens that an agent reports for one turn.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct TokenCounts {
-    pub(crate) input: Option<u64>,
-    pub(crate) output: Option<u64>,
+pub struct TokenCounts {
+    pub input: Option<u64>,
+    pub output: Option<u64>,
 }
 
 /// One call of a tool.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct ToolCall {
-    pub(crate) name: String,
+pub struct ToolCall {
+    pub name: String,
     /// `None`: the response does not show them.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) arguments: Option<Value>,
+    pub arguments: Option<Value>,
 }
 
 impl fmt::Display for ToolCall {
@@ -107,7 +107,7 @@ const ARGUMENT_FIELDS: [&str; 6] =
 
 impl ToolCall {
     /// Reads a name, or an object with a name. Arguments can be JSON in a string.
-    pub(crate) fn read(call: &Value) -> Option<Self> {
+    pub fn read(call: &Value) -> Option<Self> {
         let name = Self::name_in(call)?;
         let arguments = match Self::arguments_in(call) {
             Some(Value::String(text)) => serde_json::from_str(text).ok(),
@@ -116,18 +116,18 @@ impl ToolCall {
         Some(Self { name: name.to_owned(), arguments })
     }
 
-    pub(crate) fn name_in(call: &Value) -> Option<&str> {
+    pub fn name_in(call: &Value) -> Option<&str> {
         call.as_str().or_else(|| NAME_FIELDS.iter().find_map(|field| call.pointer(field)?.as_str()))
     }
 
-    pub(crate) fn arguments_in(call: &Value) -> Option<&Value> {
+    pub fn arguments_in(call: &Value) -> Option<&Value> {
         ARGUMENT_FIELDS.iter().find_map(|field| non_null(call, field))
     }
 }
 
 impl Answer {
     /// The tool calls with their arguments, as a judge reads them.
-    pub(crate) fn calls_as_text(&self) -> String {
+    pub fn calls_as_text(&self) -> String {
         /// The calls of one answer must not crowd out its text.
         const MAX_CHARS: usize = 4000;
         let calls = self.tool_calls.iter().map(ToolCall::to_string);

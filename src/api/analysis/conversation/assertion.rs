@@ -50,7 +50,7 @@ const MAX_NUMBER: f64 = 1_000_000.0;
 
 /// An entry of `assert`.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Assertion {
+pub struct Assertion {
     /// `type`, as it is written.
     name: String,
     expectation: Expectation,
@@ -89,21 +89,21 @@ enum Expectation {
 
 /// What the judge says about an answer.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Judgement {
-    pub(crate) passed: bool,
+pub struct Judgement {
+    pub passed: bool,
     /// From 0 to 1.
-    pub(crate) score: f64,
-    pub(crate) reason: String,
+    pub score: f64,
+    pub reason: String,
 }
 
 /// The result of one assertion.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Grade {
-    pub(crate) passed: bool,
+pub struct Grade {
+    pub passed: bool,
     /// From 0 to 1.
     pub(super) score: f64,
     /// The reason that the judge gives. It can quote the answer.
-    pub(crate) reason: Option<String>,
+    pub reason: Option<String>,
 }
 
 impl Assertion {
@@ -174,7 +174,7 @@ impl Assertion {
     }
 
     /// What the judge has to check. `None`: no judge is needed.
-    pub(crate) fn rubric(&self) -> Option<&str> {
+    pub fn rubric(&self) -> Option<&str> {
         match &self.expectation {
             Expectation::Rubric { text, .. } => Some(text),
             _ => None,
@@ -182,12 +182,12 @@ impl Assertion {
     }
 
     /// Whether it is about the calls of tools.
-    pub(crate) fn is_about_tools(&self) -> bool {
+    pub fn is_about_tools(&self) -> bool {
         matches!(self.expectation, Expectation::Tools(..))
     }
 
     /// Whether it needs the counts and the prices of tokens.
-    pub(crate) fn is_about_cost(&self) -> bool {
+    pub fn is_about_cost(&self) -> bool {
         matches!(self.expectation, Expectation::Cost(_))
     }
 
@@ -209,12 +209,12 @@ impl Assertion {
     }
 
     /// Whether it forbids a text anywhere in the answer.
-    pub(crate) fn forbids_text(&self) -> bool {
+    pub fn forbids_text(&self) -> bool {
         self.is_negated && matches!(self.expectation, Expectation::Contains { .. } | Expectation::Matches(..))
     }
 
     /// Whether it forbids a text, and spells out the whole `name` for that.
-    pub(crate) fn forbids_name(&self, name: &str) -> bool {
+    pub fn forbids_name(&self, name: &str) -> bool {
         self.forbids_text()
             && self.value().to_lowercase().contains(&name.to_lowercase())
             && self.grade(&name.to_owned().into(), None).is_ok_and(|grade| !grade.passed)
@@ -240,7 +240,7 @@ impl Assertion {
     ///
     /// # Errors
     /// If the answer cannot be graded.
-    pub(crate) fn grade(&self, answer: &Answer, judgement: Option<Judgement>) -> Result<Grade, String> {
+    pub fn grade(&self, answer: &Answer, judgement: Option<Judgement>) -> Result<Grade, String> {
         let text = if self.trims { answer.text.trim_matches(is_space) } else { &answer.text };
         let is_met = match &self.expectation {
             Expectation::Contains { values, needs_all, ignores_case } => {
@@ -284,7 +284,7 @@ impl Assertion {
     }
 
     /// The assertion, and what a person needs to know of an answer that has failed it.
-    pub(crate) fn failure(&self, answer: &Answer) -> String {
+    pub fn failure(&self, answer: &Answer) -> String {
         let names = Vec::from_iter(answer.tool_calls.iter().map(|call| call.name.as_str()));
         match self.expectation {
             Expectation::Tools(..) if names.is_empty() => format!("{self}, but no tool was called"),

@@ -14,55 +14,55 @@ const MAX_QUOTED_RULE: usize = 240;
 
 /// One conversation with a new session.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct TestCase {
+pub struct TestCase {
     /// One line that no other case has.
-    pub(crate) name: String,
-    pub(crate) turns: Vec<TestTurn>,
+    pub name: String,
+    pub turns: Vec<TestTurn>,
     /// How many messages a simulated user may send. The only turn then has the goal in place of a
     /// message, and its assertions apply to the whole conversation.
-    pub(crate) simulated_turns: Option<usize>,
+    pub simulated_turns: Option<usize>,
     /// The passages of the prompt that it checks, one on each line.
-    pub(crate) rule: Option<String>,
+    pub rule: Option<String>,
     /// Whether its failure fails the metric, whatever the other cases do.
-    pub(crate) is_required: bool,
+    pub is_required: bool,
     /// `confirm` of the case.
     pub(super) confirm: Option<bool>,
     /// Whether it comes from a log of real conversations. It then has one turn.
     pub(super) is_recorded: bool,
     /// The variable or metadata `kind`, by which losses are counted.
-    pub(crate) kind: Option<String>,
+    pub kind: Option<String>,
     /// The warning if no turn has an assertion, at the first test of the case.
     pub(super) unchecked: TestsError,
 }
 
 /// A message, and what its answer has to meet.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct TestTurn {
-    pub(crate) message: String,
+pub struct TestTurn {
+    pub message: String,
     /// The recorded turns that the request carries before the message.
-    pub(crate) history: Vec<RecordedTurn>,
+    pub history: Vec<RecordedTurn>,
     /// A merge patch for the body of the request.
-    pub(crate) request: Option<Value>,
-    pub(crate) assertions: Vec<Assertion>,
+    pub request: Option<Value>,
+    pub assertions: Vec<Assertion>,
     /// If set, the mean of the scores by weight decides.
     pub(super) threshold: Option<f64>,
     /// Whether the answer begins with the `reasoning_content` of a chat completion.
-    pub(crate) shows_thinking: bool,
+    pub shows_thinking: bool,
     /// Whether an assertion looks for a tag such as `<think>`, so that the answer must keep it.
-    pub(crate) names_tags: bool,
+    pub names_tags: bool,
     /// Whether `serin init` wants to know where the response has tool calls.
-    pub(crate) searches_calls: bool,
+    pub searches_calls: bool,
     /// Whether the message is sent with a variation that no cache has seen.
-    pub(crate) is_varied: bool,
+    pub is_varied: bool,
     /// Whether `compareResponses` needs to know what the response carries.
-    pub(crate) is_compared: bool,
+    pub is_compared: bool,
     /// The warning for assertions that are indented too far.
     pub(super) misplaced: Option<TestsError>,
 }
 
 impl TestCase {
     /// A warning if the case accepts more answers than its author probably intends.
-    pub(crate) fn warning(&self, query: &ConversationQuery) -> Option<TestsError> {
+    pub fn warning(&self, query: &ConversationQuery) -> Option<TestsError> {
         let is_checked = query.is_pairwise()
             || query.compares_responses()
             || self.turns.iter().flat_map(|turn| &turn.assertions).any(|assertion| assertion.weight > 0.0);
@@ -74,21 +74,21 @@ impl TestCase {
         misplaced.or_else(|| (!is_checked).then(|| self.unchecked.clone()))
     }
 
-    pub(crate) fn may_repeat(&self) -> bool {
+    pub fn may_repeat(&self) -> bool {
         self.confirm != Some(false)
     }
 
     /// The recorded turns before its first message.
-    pub(crate) fn history(&self) -> &[RecordedTurn] {
+    pub fn history(&self) -> &[RecordedTurn] {
         self.turns.first().map_or(&[], |turn| &turn.history)
     }
 
-    pub(crate) fn forbid_repeats(&mut self) {
+    pub fn forbid_repeats(&mut self) {
         self.confirm = Some(false);
     }
 
     /// The same case, whose messages get past a response cache.
-    pub(crate) fn varied(&self) -> Self {
+    pub fn varied(&self) -> Self {
         let mut case = self.clone();
         for turn in &mut case.turns {
             turn.is_varied = true;
@@ -97,14 +97,14 @@ impl TestCase {
     }
 
     /// Identifies it in the state. Cases of different metrics can have the same name.
-    pub(crate) fn id(&self) -> String {
+    pub fn id(&self) -> String {
         let messages = Vec::from_iter(self.turns.iter().map(|turn| turn.message.as_str()));
         short_hash(format!("{}\n{}", self.name, messages.join("\n")).as_bytes())
     }
 
     /// Changes with each edit that can change its result. The state stores it, so it depends only
     /// on what the author has written.
-    pub(crate) fn digest(&self) -> String {
+    pub fn digest(&self) -> String {
         let written = |turn: &TestTurn| {
             let assertions = Vec::from_iter(turn.assertions.iter().map(Assertion::as_written));
             let fields = json!([turn.message, turn.request, turn.threshold, assertions]);
@@ -115,7 +115,7 @@ impl TestCase {
     }
 
     /// Lets any answer pass, unless the case is required.
-    pub(crate) fn waive(&mut self) {
+    pub fn waive(&mut self) {
         for turn in self.turns.iter_mut().filter(|_| !self.is_required) {
             // The other assertions still say how to read the response.
             turn.assertions.retain(|assertion| assertion.rubric().is_none());
@@ -129,17 +129,17 @@ impl TestCase {
         TestsError { why, ..self.unchecked.clone() }
     }
 
-    pub(crate) fn needs_prices(&self) -> bool {
+    pub fn needs_prices(&self) -> bool {
         self.turns.iter().any(TestTurn::needs_prices)
     }
 
     /// Whether it runs even if a comparison needs no more cases.
-    pub(crate) fn always_runs(&self) -> bool {
+    pub fn always_runs(&self) -> bool {
         self.is_required || self.turns.iter().any(|turn| !turn.assertions.is_empty())
     }
 
     /// Whether an assertion would fail the error message of an app.
-    pub(crate) fn expects_particular_text(&self) -> bool {
+    pub fn expects_particular_text(&self) -> bool {
         let apology = Answer::from("Something went wrong, please try again.".to_owned());
         let assertions = self.turns.iter().flat_map(|turn| &turn.assertions);
         assertions
@@ -148,27 +148,27 @@ impl TestCase {
     }
 
     /// Whether an app passes it by not understanding its messages.
-    pub(crate) fn only_forbids(&self) -> bool {
+    pub fn only_forbids(&self) -> bool {
         self.turns.iter().flat_map(|turn| &turn.assertions).all(Assertion::is_negated)
     }
 
-    pub(crate) fn needs_judge(&self) -> bool {
+    pub fn needs_judge(&self) -> bool {
         let mut assertions = self.turns.iter().flat_map(|turn| &turn.assertions);
         self.simulated_turns.is_some() || assertions.any(|assertion| assertion.rubric().is_some())
     }
 
     /// Whether Serin may send it to find out if stable answers. A simulated user takes actions.
-    pub(crate) fn may_check_stable(&self) -> bool {
+    pub fn may_check_stable(&self) -> bool {
         self.may_repeat() && self.simulated_turns.is_none()
     }
 
     /// Whether the judge of its rubrics also reads the tool calls.
-    pub(crate) fn shows_calls_to_judge(&self) -> bool {
+    pub fn shows_calls_to_judge(&self) -> bool {
         self.simulated_turns.is_some() || self.rule.is_some()
     }
 
     /// Says why an `answer` has failed an `assertion`.
-    pub(crate) fn failure(&self, assertion: &Assertion, answer: &Answer) -> String {
+    pub fn failure(&self, assertion: &Assertion, answer: &Answer) -> String {
         let Some(rule) = &self.rule else { return assertion.failure(answer) };
         let violation = format!("violates the rule \"{}\"", shorten(&one_line(rule), MAX_QUOTED_RULE));
         // A rubric only restates its rule.
@@ -178,21 +178,21 @@ impl TestCase {
 
 impl TestTurn {
     /// A turn without assertions.
-    pub(crate) fn saying(message: &str) -> Self {
+    pub fn saying(message: &str) -> Self {
         Self { message: message.to_owned(), ..Self::default() }
     }
 
-    pub(crate) fn compared(self) -> Self {
+    pub fn compared(self) -> Self {
         Self { is_compared: true, ..self }
     }
 
-    pub(crate) fn searching_calls(self) -> Self {
+    pub fn searching_calls(self) -> Self {
         Self { searches_calls: true, ..self }
     }
 
     /// Appends an ID that depends on a `random` number. Many caches ignore case and white space,
     /// but JSON allows nothing else. The ID has no digits, which could pass for an order number.
-    pub(crate) fn with_variation(&self, random: u128) -> Self {
+    pub fn with_variation(&self, random: u128) -> Self {
         let encoded = |alphabet: &[u8], length: u32| {
             let base = alphabet.len() as u128;
             String::from_iter((0..length).map(|place| char::from(alphabet[(random / base.pow(place) % base) as usize])))
@@ -205,25 +205,25 @@ impl TestTurn {
     }
 
     /// Whether it requires a tool call, and says nothing about the text.
-    pub(crate) fn expects_only_calls(&self) -> bool {
+    pub fn expects_only_calls(&self) -> bool {
         self.assertions.iter().any(Assertion::expects_a_call) && !self.assertions.iter().any(Assertion::is_about_text)
     }
 
-    pub(crate) fn forbids_text(&self) -> bool {
+    pub fn forbids_text(&self) -> bool {
         self.assertions.iter().any(Assertion::forbids_text)
     }
 
     /// Whether the agent's output is data for a program, not text for a user.
-    pub(crate) fn expects_json(&self) -> bool {
+    pub fn expects_json(&self) -> bool {
         self.assertions.iter().any(Assertion::expects_json)
     }
 
-    pub(crate) fn needs_prices(&self) -> bool {
+    pub fn needs_prices(&self) -> bool {
         self.assertions.iter().any(Assertion::is_about_cost)
     }
 
     /// The index of the assertion that makes the turn fail. `grades` has one for each.
-    pub(crate) fn failed_assertion(&self, grades: &[Grade]) -> Option<usize> {
+    pub fn failed_assertion(&self, grades: &[Grade]) -> Option<usize> {
         let first = grades.iter().position(|grade| !grade.passed);
         let Some(threshold) = self.threshold.filter(|threshold| *threshold > 0.0) else { return first };
         let weighted = || self.assertions.iter().map(|assertion| assertion.weight).zip(grades);

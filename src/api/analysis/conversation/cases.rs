@@ -16,14 +16,14 @@ use super::{REASONING_TAGS, file_options};
 use crate::text::{one_line, shorten};
 
 // Each message and each rubric costs money.
-pub(crate) const MAX_CASES: usize = 500;
+pub const MAX_CASES: usize = 500;
 pub(super) const MAX_TURNS: usize = 20;
-pub(crate) const MAX_ALL_TURNS: usize = 2000;
+pub const MAX_ALL_TURNS: usize = 2000;
 const MAX_ASSERTIONS: usize = 20;
 const MAX_ALL_ASSERTIONS: usize = 5000;
 
 /// The size of all messages and values. Variables and references can repeat a long text.
-pub(crate) const MAX_ALL_BYTES: usize = 2 << 20;
+pub const MAX_ALL_BYTES: usize = 2 << 20;
 
 /// Reading ends after so many errors.
 const MAX_ERRORS: usize = 50;
@@ -59,14 +59,14 @@ const CASE_FIELDS: [&str; 6] = ["description", "metadata", "required", "confirm"
 const PROMPTFOO_FIELDS: [&str; 5] = ["vars", "assert", "threshold", "options", "provider"];
 
 /// Reads `tests` of a template, which is the field `path`.
-pub(crate) fn read_inline(path: &str, tests: &Value) -> Result<Vec<TestCase>, Vec<TestsError>> {
+pub fn read_inline(path: &str, tests: &Value) -> Result<Vec<TestCase>, Vec<TestsError>> {
     let (list, none) = (TestField::new("", path, tests), TestField::new("", path, &Value::Null));
     let tests = list.items().map_err(|error| vec![error])?;
     CaseReader::new(none, Vec::new()).read(&list, &tests)
 }
 
 /// The other files whose tests a file includes.
-pub(crate) fn included_files(file: &Value) -> BTreeSet<&str> {
+pub fn included_files(file: &Value) -> BTreeSet<&str> {
     let tests = file.get("tests").unwrap_or(file);
     let items = tests.as_array().map_or(std::slice::from_ref(tests), Vec::as_slice);
     items.iter().filter_map(included_file).collect()
@@ -79,7 +79,7 @@ fn included_file(item: &Value) -> Option<&str> {
 
 /// Reads the file `name`: a list of tests, or a configuration of promptfoo. `files` has it, and
 /// those of [`included_files`] that exist.
-pub(crate) fn read_file(name: &str, files: &BTreeMap<String, Value>) -> Result<Vec<TestCase>, Vec<TestsError>> {
+pub fn read_file(name: &str, files: &BTreeMap<String, Value>) -> Result<Vec<TestCase>, Vec<TestsError>> {
     let root = TestField::new(name, "", files.get(name).unwrap_or(&Value::Null));
     let outline = || {
         let list = if root.value.is_array() { root.clone() } else { root.only(&FILE_FIELDS).and(root.get("tests"))? };

@@ -13,13 +13,13 @@ pub(super) const MAX_QUOTED: usize = 60;
 
 /// What is wrong with tests.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct TestsError {
+pub struct TestsError {
     /// The key in the ConfigMap. Empty for the tests in a template.
-    pub(crate) file: String,
+    pub file: String,
     /// Such as `tests[0].assert[1].type`.
-    pub(crate) path: String,
-    pub(crate) why: String,
-    pub(crate) hint: Option<String>,
+    pub path: String,
+    pub why: String,
+    pub hint: Option<String>,
 }
 
 impl TestsError {

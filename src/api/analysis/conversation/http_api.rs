@@ -17,37 +17,37 @@ const INVALID_HEADER: &str = "invalid header: the name must consist of letters, 
 
 /// The API of an agent.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct HttpApi {
+pub struct HttpApi {
     /// The request that starts a conversation.
-    pub(crate) open: Option<HttpTemplate>,
+    pub open: Option<HttpTemplate>,
     /// The request for each message.
-    pub(crate) turn: HttpTemplate,
-    pub(crate) follow_up: Option<FollowUp>,
+    pub turn: HttpTemplate,
+    pub follow_up: Option<FollowUp>,
     /// Of all these requests.
-    pub(crate) headers: BTreeMap<String, String>,
+    pub headers: BTreeMap<String, String>,
     /// What each turn adds to `{{history}}`.
-    pub(crate) history_items: Vec<Value>,
+    pub history_items: Vec<Value>,
     /// `None`: the whole body is the answer.
-    pub(crate) answer_path: Option<String>,
-    pub(crate) tool_calls_path: Option<String>,
-    pub(crate) repeats_tool_calls: bool,
-    pub(crate) input_tokens_path: Option<String>,
-    pub(crate) output_tokens_path: Option<String>,
-    pub(crate) reasoning_tokens_path: Option<String>,
-    pub(crate) id: IdSource,
+    pub answer_path: Option<String>,
+    pub tool_calls_path: Option<String>,
+    pub repeats_tool_calls: bool,
+    pub input_tokens_path: Option<String>,
+    pub output_tokens_path: Option<String>,
+    pub reasoning_tokens_path: Option<String>,
+    pub id: IdSource,
 }
 
 /// The second request of a turn. Its response has the answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct FollowUp {
-    pub(crate) request: HttpTemplate,
+pub struct FollowUp {
+    pub request: HttpTemplate,
     /// Selects `{{runId}}` in the first response.
-    pub(crate) run_id_path: Option<String>,
+    pub run_id_path: Option<String>,
 }
 
 /// Where the ID of a conversation comes from.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum IdSource {
+pub enum IdSource {
     Random,
     Path(String),
     /// A server without sessions omits the header.
@@ -56,39 +56,39 @@ pub(crate) enum IdSource {
 
 /// `login`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct LoginRequest {
-    pub(crate) request: HttpTemplate,
+pub struct LoginRequest {
+    pub request: HttpTemplate,
     /// `None`: the response sets a cookie.
-    pub(crate) token_path: Option<String>,
+    pub token_path: Option<String>,
 }
 
 /// Whether a media type or a path is that of a stream.
-pub(crate) fn names_stream(text: &str) -> bool {
+pub fn names_stream(text: &str) -> bool {
     ["stream", "ndjson", "jsonl"].iter().any(|word| text.to_ascii_lowercase().contains(word))
 }
 
 impl HttpApi {
     /// Whether the settings suggest that the answer is streamed.
-    pub(crate) fn may_stream(&self) -> bool {
+    pub fn may_stream(&self) -> bool {
         let selects_events = self.answer_path.as_ref().is_none_or(|path| json_path::filters_root(path));
         selects_events || self.headers.values().chain([&self.turn.path]).any(|text| names_stream(text))
     }
 
     /// Reads `path` and `http` of a request that sends no message.
-    pub(crate) fn without_message(fields: &Value) -> Result<Self, String> {
+    pub fn without_message(fields: &Value) -> Result<Self, String> {
         let mut reader = SpecReader::default();
         let api = reader.http_requests("request", fields);
         reader.finish(api).map_err(|invalid| invalid.errors[0].to_string())
     }
 
     /// Whether a path selects something in a response, which must then be JSON.
-    pub(crate) fn has_paths(&self) -> bool {
+    pub fn has_paths(&self) -> bool {
         let paths = [&self.answer_path, &self.tool_calls_path, &self.input_tokens_path, &self.output_tokens_path];
         paths.iter().any(|path| path.is_some()) || self.id_path_in_answers().is_some()
     }
 
     /// `idPath`, unless it refers to an earlier response than that with the answer.
-    pub(crate) fn id_path_in_answers(&self) -> Option<&String> {
+    pub fn id_path_in_answers(&self) -> Option<&String> {
         match &self.id {
             IdSource::Path(path) if self.open.is_none() && self.follow_up.is_none() => Some(path),
             IdSource::Path(_) | IdSource::Random | IdSource::Header(_) => None,

@@ -15,17 +15,17 @@ use crate::api::reader::SpecReader;
 use crate::object::non_null;
 use crate::text::{one_line, shorten};
 
-pub(crate) const MESSAGE: &str = "message";
-pub(crate) const ANSWER: &str = "answer";
+pub const MESSAGE: &str = "message";
+pub const ANSWER: &str = "answer";
 pub(super) const HISTORY: &str = "history";
-pub(crate) const CONVERSATION_ID: &str = "conversationId";
-pub(crate) const TURN_ID: &str = "turnId";
-pub(crate) const RUN_ID: &str = "runId";
-pub(crate) const USERNAME: &str = "username";
-pub(crate) const PASSWORD: &str = "password";
+pub const CONVERSATION_ID: &str = "conversationId";
+pub const TURN_ID: &str = "turnId";
+pub const RUN_ID: &str = "runId";
+pub const USERNAME: &str = "username";
+pub const PASSWORD: &str = "password";
 
 /// As the `Content-Type` in `headers`, it selects the encoding of a `form`.
-pub(crate) const MULTIPART: &str = "multipart/form-data";
+pub const MULTIPART: &str = "multipart/form-data";
 
 const METHODS: [(&str, &str); 4] = [("POST", "POST"), ("GET", "GET"), ("PUT", "PUT"), ("PATCH", "PATCH")];
 
@@ -43,10 +43,10 @@ static PLACEHOLDER: LazyLock<Regex> =
     LazyLock::new(|| Regex::new(r"\{\{\s*([^{}]*?)\s*\}\}").expect("a valid pattern"));
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct HttpTemplate {
-    pub(crate) method: &'static str,
+pub struct HttpTemplate {
+    pub method: &'static str,
     /// With its query.
-    pub(crate) path: String,
+    pub path: String,
     body: Option<Value>,
     encoding: BodyEncoding,
 }
@@ -57,14 +57,14 @@ enum BodyEncoding {
     Form,
 }
 
-pub(crate) struct EncodedBody {
-    pub(crate) content_type: String,
-    pub(crate) text: String,
+pub struct EncodedBody {
+    pub content_type: String,
+    pub text: String,
 }
 
 impl HttpTemplate {
     /// With a `boundary`, a form is multipart. No value may contain the boundary.
-    pub(crate) fn body(&self, values: &RequestValues, boundary: Option<&str>) -> Option<EncodedBody> {
+    pub fn body(&self, values: &RequestValues, boundary: Option<&str>) -> Option<EncodedBody> {
         let mut body = values.json(self.body.as_ref()?)?;
         if let Some(fields) = &values.own_fields {
             json_patch::merge(&mut body, fields);
@@ -92,7 +92,7 @@ impl HttpTemplate {
         self.body.as_ref().is_some_and(Value::is_object)
     }
 
-    pub(crate) fn uses(&self, placeholder: &str) -> bool {
+    pub fn uses(&self, placeholder: &str) -> bool {
         let body = self.body.as_ref().map(Value::to_string).unwrap_or_default();
         placeholders(&body).chain(placeholders(&self.path)).any(|name| name == placeholder)
     }
@@ -105,37 +105,37 @@ impl HttpTemplate {
 
 /// What the placeholders stand for.
 #[derive(Default)]
-pub(crate) struct RequestValues {
+pub struct RequestValues {
     texts: BTreeMap<&'static str, String>,
     /// The items for the earlier turns.
-    pub(crate) history: Vec<Value>,
+    pub history: Vec<Value>,
     /// A merge patch for the body of the next request.
-    pub(crate) own_fields: Option<Value>,
+    pub own_fields: Option<Value>,
 }
 
 impl RequestValues {
-    pub(crate) fn set(&mut self, placeholder: &'static str, value: impl Into<String>) {
+    pub fn set(&mut self, placeholder: &'static str, value: impl Into<String>) {
         self.texts.insert(placeholder, value.into());
     }
 
-    pub(crate) fn has(&self, placeholder: &str) -> bool {
+    pub fn has(&self, placeholder: &str) -> bool {
         self.texts.contains_key(placeholder)
     }
 
     /// The path of a URL.
-    pub(crate) fn path(&self, path: &str) -> String {
+    pub fn path(&self, path: &str) -> String {
         self.replace(path, |value| utf8_percent_encode(value, ENCODED).to_string())
     }
 
     /// `None` if the text needs a conversation ID that the agent has not set yet.
-    pub(crate) fn text(&self, text: &str) -> Option<String> {
+    pub fn text(&self, text: &str) -> Option<String> {
         let lacks_id = !self.has(CONVERSATION_ID) && placeholders(text).any(|name| name == CONVERSATION_ID);
         (!lacks_id).then(|| self.replace(text, str::to_owned))
     }
 
     /// A body, without the fields for which [`Self::text`] has no value. In a list, the history is
     /// several items.
-    pub(crate) fn json(&self, template: &Value) -> Option<Value> {
+    pub fn json(&self, template: &Value) -> Option<Value> {
         let item = |item: &Value| if is_history(item) { self.history.clone() } else { Vec::from_iter(self.json(item)) };
         Some(match template {
             _ if is_history(template) => self.history.clone().into(),
@@ -166,7 +166,7 @@ fn is_history(value: &Value) -> bool {
 }
 
 /// The strings in `value`, but not its keys.
-pub(crate) fn strings_mut(value: &mut Value) -> Vec<&mut String> {
+pub fn strings_mut(value: &mut Value) -> Vec<&mut String> {
     match value {
         Value::String(text) => vec![text],
         Value::Array(items) => items.iter_mut().flat_map(strings_mut).collect(),

@@ -12,7 +12,7 @@ const GEMINI: &str = "https://generativelanguage.googleapis.com/v1beta/openai";
 
 /// The API of a judge.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum JudgeApi {
+pub enum JudgeApi {
     OpenAi,
     /// The same, on a server whose `baseURL` has no `/v1`.
     SelfHosted,
@@ -21,16 +21,16 @@ pub(crate) enum JudgeApi {
 
 /// A judge, without its key.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct JudgeModel {
-    pub(crate) api: JudgeApi,
+pub struct JudgeModel {
+    pub api: JudgeApi,
     /// Where to post.
-    pub(crate) url: Url,
-    pub(crate) model: String,
-    pub(crate) headers: BTreeMap<String, String>,
+    pub url: Url,
+    pub model: String,
+    pub headers: BTreeMap<String, String>,
     /// `defaults.temperature`.
-    pub(crate) temperature: Option<f64>,
+    pub temperature: Option<f64>,
     /// `defaults.maxTokens`.
-    pub(crate) max_tokens: Option<i64>,
+    pub max_tokens: Option<i64>,
 }
 
 impl JudgeModel {
@@ -38,7 +38,7 @@ impl JudgeModel {
     ///
     /// # Errors
     /// Why it cannot be a judge.
-    pub(crate) fn read(provider: &Object) -> Result<Self, String> {
+    pub fn read(provider: &Object) -> Result<Self, String> {
         Self::read_spec(provider).map_err(|why| format!("Provider {:?} cannot be the judge: {why}", provider.name()))
     }
 
@@ -72,7 +72,7 @@ impl JudgeModel {
 impl JudgeApi {
     /// The URL for requests to the server at `base`, as Omnia's runtime makes it. A `base` that is
     /// the whole URL stays.
-    pub(crate) fn url(self, base: &str) -> Result<Url, String> {
+    pub fn url(self, base: &str) -> Result<Url, String> {
         let mut url = parse_url(base)?;
         let base = url.path().trim_end_matches('/');
         url.set_path(&match self {

@@ -25,16 +25,16 @@ mod cases;
 mod field;
 mod file_options;
 mod goal;
-pub(crate) mod http_api;
-pub(crate) mod http_template;
+pub mod http_api;
+pub mod http_template;
 mod json;
 mod judge;
 mod pattern;
 mod pricing;
 mod prompt_json;
-pub(crate) mod protocol;
-pub(crate) mod recorded;
-pub(crate) mod support;
+pub mod protocol;
+pub mod recorded;
+pub mod support;
 #[cfg(test)]
 mod tests;
 mod trajectory;
@@ -50,24 +50,24 @@ use crate::api::reader::{SpecReader, text};
 use crate::api::workload::facade::{facade_type, primary_facade};
 use crate::object::{Kind, Object, ObjectKey, non_null};
 
-pub(crate) use answer::{Answer, Exchange, REASONING_TAGS, TextReading, TokenCounts, ToolCall};
-pub(crate) use assertion::{Assertion, Grade, Judgement};
-pub(crate) use case::{TestCase, TestTurn};
-pub(crate) use cases::{MAX_ALL_BYTES, MAX_ALL_TURNS, MAX_CASES, included_files, read_file, read_inline};
-pub(crate) use field::TestsError;
+pub use answer::{Answer, Exchange, REASONING_TAGS, TextReading, TokenCounts, ToolCall};
+pub use assertion::{Assertion, Grade, Judgement};
+pub use case::{TestCase, TestTurn};
+pub use cases::{MAX_ALL_BYTES, MAX_ALL_TURNS, MAX_CASES, included_files, read_file, read_inline};
+pub use field::TestsError;
 use http_api::LoginRequest;
-pub(crate) use judge::{JudgeApi, JudgeModel};
-pub(crate) use pricing::Pricing;
-pub(crate) use protocol::ChatProtocol;
-pub(crate) use variables::MAX_TEXT_BYTES;
+pub use judge::{JudgeApi, JudgeModel};
+pub use pricing::Pricing;
+pub use protocol::ChatProtocol;
+pub use variables::MAX_TEXT_BYTES;
 
 /// The variable with the message, if a test has several and its file has no `prompts`.
-pub(crate) const QUESTION: &str = "question";
+pub const QUESTION: &str = "question";
 
-pub(crate) const DEFAULT_CONCURRENCY: u32 = 4;
+pub const DEFAULT_CONCURRENCY: u32 = 4;
 
 /// One pod gets all conversations.
-pub(crate) const MAX_CONCURRENCY: u32 = 16;
+pub const MAX_CONCURRENCY: u32 = 16;
 
 const DEFAULT_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
 
@@ -76,34 +76,34 @@ const MAX_TIMEOUT: SignedDuration = SignedDuration::from_mins(10);
 /// `provider.conversation`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConversationQuery {
-    pub(crate) tests: TestSource,
+    pub tests: TestSource,
     /// The name of the Provider that grades `llm-rubric` and compares answers.
-    pub(crate) judge: Option<String>,
+    pub judge: Option<String>,
     /// `None`: the judge does not compare the versions.
-    pub(crate) pairwise: Option<PairwiseSettings>,
-    pub(crate) confirm: Option<bool>,
-    pub(crate) compare_responses: Option<bool>,
+    pub pairwise: Option<PairwiseSettings>,
+    pub confirm: Option<bool>,
+    pub compare_responses: Option<bool>,
     /// What Serin sends to find out whether stable answers. `None`: the start of the first cases.
-    pub(crate) check_message: Option<String>,
+    pub check_message: Option<String>,
     /// The name of the Secret with the credential for the agent.
-    pub(crate) secret: Option<String>,
-    pub(crate) login: Option<Box<LoginRequest>>,
+    pub secret: Option<String>,
+    pub login: Option<Box<LoginRequest>>,
     /// `None`: that of the agent's facade.
-    pub(crate) protocol: Option<ChatProtocol>,
+    pub protocol: Option<ChatProtocol>,
     /// The path of the URL. `None`: the usual one of the protocol.
-    pub(crate) path: Option<String>,
+    pub path: Option<String>,
     /// `model` in OpenAI-compatible requests. `None`: the name of the agent.
-    pub(crate) model: Option<String>,
+    pub model: Option<String>,
     /// How many conversations run at the same time.
-    pub(crate) concurrency: u32,
+    pub concurrency: u32,
     /// How long one conversation may take.
-    pub(crate) timeout: SignedDuration,
+    pub timeout: SignedDuration,
 }
 
 /// Where the tests are. Parsing them is too slow for each reconcile, so only checks and
 /// measurements do it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum TestSource {
+pub enum TestSource {
     /// `tests`.
     Inline(Value),
     /// `testsFrom`.
@@ -112,27 +112,27 @@ pub(crate) enum TestSource {
 
 impl ConversationQuery {
     /// Reads the fields of `provider.conversation`. Returns only the first error.
-    pub(crate) fn read(fields: &Value) -> Result<Self, String> {
+    pub fn read(fields: &Value) -> Result<Self, String> {
         let mut reader = SpecReader::default();
         let query = reader.conversation("conversation", fields);
         reader.finish(query).map_err(|invalid| invalid.errors[0].to_string())?.ok_or_else(String::new)
     }
 
     /// Whether each case runs on both versions, and is repeated after a miss.
-    pub(crate) fn confirms(&self) -> bool {
+    pub fn confirms(&self) -> bool {
         self.confirm == Some(true)
     }
 
     /// Whether stable's responses are the expectation. That implies `confirm`.
-    pub(crate) fn compares_responses(&self) -> bool {
+    pub fn compares_responses(&self) -> bool {
         self.compare_responses == Some(true)
     }
 
-    pub(crate) fn is_pairwise(&self) -> bool {
+    pub fn is_pairwise(&self) -> bool {
         self.pairwise.is_some()
     }
 
-    pub(crate) fn includes_prompt(&self) -> bool {
+    pub fn includes_prompt(&self) -> bool {
         self.pairwise.as_ref().is_some_and(|pairwise| pairwise.includes_prompt)
     }
 
@@ -140,7 +140,7 @@ impl ConversationQuery {
     ///
     /// # Errors
     /// If Serin cannot talk to its facade.
-    pub(crate) fn protocol_of(&self, agent: &Object) -> Result<ChatProtocol, String> {
+    pub fn protocol_of(&self, agent: &Object) -> Result<ChatProtocol, String> {
         let facade = primary_facade(agent.spec()).map(|index| facade_type(&agent.spec()["facades"][index]));
         match (self.protocol.clone(), facade.unwrap_or_default()) {
             (Some(protocol), _) => Ok(protocol),
@@ -154,7 +154,7 @@ impl ConversationQuery {
     }
 
     /// The ConfigMap with the tests.
-    pub(crate) fn config_map(&self, namespace: &str) -> Option<ObjectKey> {
+    pub fn config_map(&self, namespace: &str) -> Option<ObjectKey> {
         match &self.tests {
             TestSource::Inline(_) => None,
             TestSource::ConfigMap { name, .. } => Some(ObjectKey::new(Kind::CONFIG_MAP, namespace, name)),
@@ -162,12 +162,12 @@ impl ConversationQuery {
     }
 
     /// The Provider of the judge.
-    pub(crate) fn judge_provider(&self, namespace: &str) -> Option<ObjectKey> {
+    pub fn judge_provider(&self, namespace: &str) -> Option<ObjectKey> {
         self.judge.as_ref().map(|name| ObjectKey::new(Kind::PROVIDER, namespace, name))
     }
 
     /// The objects that it needs, besides Secrets.
-    pub(crate) fn references(&self, namespace: &str) -> impl Iterator<Item = ObjectKey> + use<> {
+    pub fn references(&self, namespace: &str) -> impl Iterator<Item = ObjectKey> + use<> {
         self.config_map(namespace).into_iter().chain(self.judge_provider(namespace))
     }
 

@@ -10,7 +10,7 @@ const DEFAULT_PROVIDER: &str = "default";
 
 /// `pricing` of a Provider: the prices of 1000 tokens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Pricing {
+pub struct Pricing {
     input: MetricValue,
     output: MetricValue,
 }
@@ -20,7 +20,7 @@ impl Pricing {
     ///
     /// # Errors
     /// If there is none, or if the tokens could be of several.
-    pub(crate) fn provider_among<T>(providers: impl IntoIterator<Item = (String, T)>) -> Result<T, String> {
+    pub fn provider_among<T>(providers: impl IntoIterator<Item = (String, T)>) -> Result<T, String> {
         let providers = Vec::from_iter(providers);
         let is_only = providers.len() == 1;
         let found = providers.into_iter().find(|(name, _)| is_only || name == DEFAULT_PROVIDER);
@@ -32,7 +32,7 @@ impl Pricing {
     ///
     /// # Errors
     /// As [`Self::provider_among`].
-    pub(crate) fn provider_of(agent: &Object) -> Result<ObjectKey, String> {
+    pub fn provider_of(agent: &Object) -> Result<ObjectKey, String> {
         let references = SpecReader::default().provider_refs("", agent.at("/spec/providers")).into_iter();
         Self::provider_among(references.map(|it| {
             (it.name, ObjectKey::new(Kind::PROVIDER, it.namespace.as_deref().unwrap_or(agent.namespace()), it.provider))
@@ -43,7 +43,7 @@ impl Pricing {
     ///
     /// # Errors
     /// If a price is missing.
-    pub(crate) fn read(provider: &Object) -> Result<Self, String> {
+    pub fn read(provider: &Object) -> Result<Self, String> {
         let price = |field: &str| {
             let price = provider.spec()["pricing"][field].as_str().and_then(|text| text.trim().parse().ok());
             let price = price.and_then(MetricValue::new).filter(|price| price.get() >= 0.0);
@@ -55,7 +55,7 @@ impl Pricing {
     }
 
     /// `None` if a count is missing. A server that does not count reports 0 for both.
-    pub(crate) fn cost(self, tokens: TokenCounts) -> Option<f64> {
+    pub fn cost(self, tokens: TokenCounts) -> Option<f64> {
         let (input, output) = tokens.input.zip(tokens.output).filter(|counts| *counts != (0, 0))?;
         Some((input as f64 * self.input.get() + output as f64 * self.output.get()) / 1000.0)
     }

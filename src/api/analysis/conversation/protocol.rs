@@ -8,7 +8,7 @@ use crate::api::reader::{SpecReader, text};
 
 /// How Serin talks to an agent. A protocol with a block of settings has them in its variant.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum ChatProtocol {
+pub enum ChatProtocol {
     /// The WebSocket facade of Omnia.
     WebSocket,
     /// The REST facade of Omnia's functions.
@@ -25,7 +25,7 @@ pub(crate) enum ChatProtocol {
 
 /// `a2a.version`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum A2aVersion {
+pub enum A2aVersion {
     V1_0,
     V0_3,
 }
@@ -61,12 +61,12 @@ impl SpecReader {
 impl ChatProtocol {
     /// Whether a response has the tools that the agent has run. Those in a chat completion or in a
     /// frame of Omnia are tools of the caller.
-    pub(crate) fn shows_tool_calls(&self) -> bool {
+    pub fn shows_tool_calls(&self) -> bool {
         matches!(self, Self::Http(api) if api.tool_calls_path.is_some())
     }
 
     /// Whether a case can add fields to the body of its requests.
-    pub(crate) fn has_own_body(&self) -> bool {
+    pub fn has_own_body(&self) -> bool {
         match self {
             Self::OpenAi | Self::OpenAiStream => true,
             Self::Http(api) => api.turn.has_fields(),
@@ -75,7 +75,7 @@ impl ChatProtocol {
     }
 
     /// Whether a request has the earlier turns. With other protocols, the server remembers them.
-    pub(crate) fn carries_history(&self) -> bool {
+    pub fn carries_history(&self) -> bool {
         match self {
             Self::OpenAi | Self::OpenAiStream => true,
             Self::Http(api) => api.turn.uses(HISTORY),
@@ -84,7 +84,7 @@ impl ChatProtocol {
     }
 
     /// Whether a response can have the counts of tokens.
-    pub(crate) fn shows_tokens(&self) -> bool {
+    pub fn shows_tokens(&self) -> bool {
         match self {
             Self::Rest | Self::OpenAi | Self::OpenAiStream => true,
             Self::Http(api) => api.input_tokens_path.is_some() && api.output_tokens_path.is_some(),
@@ -93,7 +93,7 @@ impl ChatProtocol {
     }
 
     /// Whether an answer can fail although its HTTP status is a success.
-    pub(crate) fn hides_failures(&self) -> bool {
+    pub fn hides_failures(&self) -> bool {
         match self {
             Self::WebSocket | Self::OpenAiStream | Self::A2a { .. } => true,
             Self::Rest | Self::OpenAi => false,
@@ -102,7 +102,7 @@ impl ChatProtocol {
     }
 
     /// The default of `path`.
-    pub(crate) fn usual_path(&self, agent: &str) -> String {
+    pub fn usual_path(&self, agent: &str) -> String {
         match self {
             Self::WebSocket => "/ws".to_owned(),
             Self::Rest => format!("/functions/{agent}"),

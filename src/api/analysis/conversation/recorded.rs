@@ -9,32 +9,32 @@ use super::{ChatProtocol, ConversationQuery, TestCase, TestsError};
 use crate::text::counted;
 
 /// The field of a test that holds a [`UserQuestion`]. Only the readers of files write it.
-pub(crate) const USER_QUESTION: &str = "$userQuestion";
+pub const USER_QUESTION: &str = "$userQuestion";
 
 const HISTORY_HINT: &str = "use `protocol: openai`, or `protocol: http` with `{{history}}` in the body";
 
 /// What a user has asked. It is literal text, without variables or references to files.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct UserQuestion {
-    pub(crate) message: String,
-    pub(crate) history: Vec<RecordedTurn>,
+pub struct UserQuestion {
+    pub message: String,
+    pub history: Vec<RecordedTurn>,
     /// Whether it comes from a log, in which users may have ordered real actions.
-    pub(crate) is_recorded: bool,
+    pub is_recorded: bool,
 }
 
 /// A message and its answer in a recorded conversation.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct RecordedTurn {
-    pub(crate) message: String,
-    pub(crate) answer: String,
-    pub(crate) has_called_tool: bool,
+pub struct RecordedTurn {
+    pub message: String,
+    pub answer: String,
+    pub has_called_tool: bool,
 }
 
 /// The cases for a protocol that cannot carry a history.
-pub(crate) struct FirstMessages {
-    pub(crate) cases: Vec<TestCase>,
+pub struct FirstMessages {
+    pub cases: Vec<TestCase>,
     /// Tells a person how they differ from the file.
-    pub(crate) note: String,
+    pub note: String,
 }
 
 impl FirstMessages {
@@ -42,7 +42,7 @@ impl FirstMessages {
     ///
     /// # Errors
     /// If that would drop a check, or leave no case.
-    pub(crate) fn of(cases: &[TestCase], protocol: &ChatProtocol) -> Result<Option<Self>, TestsError> {
+    pub fn of(cases: &[TestCase], protocol: &ChatProtocol) -> Result<Option<Self>, TestsError> {
         let Some(affected) = cases.iter().find(|case| !case.history().is_empty()) else { return Ok(None) };
         if protocol.carries_history() {
             return Ok(None);
@@ -87,7 +87,7 @@ impl FirstMessages {
 }
 
 /// Replaces `cases` with their [`FirstMessages`] if the protocol needs that, and returns the note.
-pub(crate) fn fit_to_protocol(cases: &mut Vec<TestCase>, protocol: &ChatProtocol) -> Result<Option<String>, String> {
+pub fn fit_to_protocol(cases: &mut Vec<TestCase>, protocol: &ChatProtocol) -> Result<Option<String>, String> {
     let first = FirstMessages::of(cases, protocol).map_err(|error| format!("{}; {HISTORY_HINT}", error.why))?;
     let Some(first) = first else { return Ok(None) };
     *cases = first.cases;
@@ -95,7 +95,7 @@ pub(crate) fn fit_to_protocol(cases: &mut Vec<TestCase>, protocol: &ChatProtocol
 }
 
 /// Checks the cases of a metric with a `verdict`, which draws the same case many times.
-pub(crate) fn check_draws(query: &ConversationQuery, cases: &[TestCase]) -> Result<(), String> {
+pub fn check_draws(query: &ConversationQuery, cases: &[TestCase]) -> Result<(), String> {
     let has_single_try = cases.iter().any(|case| case.is_recorded && !case.may_repeat());
     // Only `confirm` leaves such cases out of the draws.
     let draws_others = query.confirms() && cases.iter().any(TestCase::may_repeat);

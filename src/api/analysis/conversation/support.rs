@@ -8,10 +8,10 @@ use super::{ChatProtocol, ConversationQuery, TestCase, TestsError};
 use crate::api::analysis::pairwise::MIN_CASES;
 
 /// The error for `cost` with a protocol that has no counts.
-pub(crate) const NO_TOKENS: &str = "`cost` needs counts of tokens, and the protocol has none";
+pub const NO_TOKENS: &str = "`cost` needs counts of tokens, and the protocol has none";
 
 /// The assertions and fields that this protocol cannot serve. `None`: that of the agent's facade.
-pub(crate) fn unsupported(cases: &[TestCase], protocol: Option<&ChatProtocol>) -> Vec<TestsError> {
+pub fn unsupported(cases: &[TestCase], protocol: Option<&ChatProtocol>) -> Vec<TestsError> {
     let error = |assertion: &Assertion| {
         if assertion.is_about_tools() && !protocol.is_some_and(ChatProtocol::shows_tool_calls) {
             let hint = "use `protocol: http` with `http.toolCallsPath`";
@@ -33,7 +33,7 @@ pub(crate) fn unsupported(cases: &[TestCase], protocol: Option<&ChatProtocol>) -
 }
 
 /// A warning if all assertions about tools would also pass with a path that selects nothing.
-pub(crate) fn unproven_tool_calls(cases: &[TestCase]) -> Option<TestsError> {
+pub fn unproven_tool_calls(cases: &[TestCase]) -> Option<TestsError> {
     let first = assertions(cases).find(|assertion| assertion.is_about_tools())?;
     let why = "no case expects the call of a tool, so this would also pass with a wrong `toolCallsPath`";
     (!assertions(cases).any(Assertion::expects_a_call))
@@ -41,7 +41,7 @@ pub(crate) fn unproven_tool_calls(cases: &[TestCase]) -> Option<TestsError> {
 }
 
 /// A warning if `pairwise` could not fail with these cases.
-pub(crate) fn too_few_to_compare(query: &ConversationQuery, cases: &[TestCase]) -> Option<TestsError> {
+pub fn too_few_to_compare(query: &ConversationQuery, cases: &[TestCase]) -> Option<TestsError> {
     let needed = query.pairwise.as_ref()?.verdict.map_or(MIN_CASES, |test| test.min_losses() as usize);
     let why = format!("`pairwise` never fails with fewer than {needed} cases");
     Some(cases.first().filter(|_| cases.len() < needed)?.remark(why).hint("write about 60"))

@@ -11,7 +11,7 @@ use crate::spelling::did_you_mean;
 use crate::text::{one_line, shorten};
 
 /// The maximum size of a message, of a variable and of the value of an assertion.
-pub(crate) const MAX_TEXT_BYTES: usize = 16 * 1024;
+pub const MAX_TEXT_BYTES: usize = 16 * 1024;
 
 /// The maximum number of variables of a test.
 const MAX_VARIABLES: usize = 50;

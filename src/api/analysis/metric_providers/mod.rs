@@ -10,9 +10,9 @@
 //! 3. If the request contains a time, write a variable in its place, and replace that in
 //!    [`MetricQuery::at`].
 
-pub(crate) mod prometheus;
+pub mod prometheus;
 mod query;
-pub(crate) mod web;
+pub mod web;
 
 use serde_json::Value;
 
@@ -21,16 +21,16 @@ use crate::api::analysis::provider_text::ProviderText;
 use crate::api::reader::SpecReader;
 use crate::object::Object;
 
-pub(crate) use query::MetricQuery;
+pub use query::MetricQuery;
 
 /// If a metric sets several providers, the first in this list is used.
-pub(crate) const PROVIDERS: &[MetricProvider] = &[prometheus::PROVIDER, web::PROVIDER, ARENA_EVAL, CONVERSATION];
+pub const PROVIDERS: &[MetricProvider] = &[prometheus::PROVIDER, web::PROVIDER, ARENA_EVAL, CONVERSATION];
 
 /// One field of `provider`.
-pub(crate) struct MetricProvider {
-    pub(crate) name: &'static str,
+pub struct MetricProvider {
+    pub name: &'static str,
     /// The fields in which `serin check` checks syntax and placeholders, besides `headers`.
-    pub(crate) texts: &'static [(&'static str, ProviderText)],
+    pub texts: &'static [(&'static str, ProviderText)],
     /// Reads the value of the field, which is at the given path.
     pub(super) read: fn(&mut SpecReader, &str, &Value) -> Option<MetricQuery>,
 }
@@ -49,7 +49,7 @@ const CONVERSATION: MetricProvider = MetricProvider {
 
 impl ConversationQuery {
     /// Whether a RolloutAnalysis has a metric with this provider. Faster than reading all of it.
-    pub(crate) fn is_in(template: &Object) -> bool {
+    pub fn is_in(template: &Object) -> bool {
         let is_used =
             |provider: &Value| MetricProvider::of(provider).is_some_and(|used| used.name == CONVERSATION.name);
         let metrics = template.at("/spec/metrics").and_then(Value::as_array);

@@ -8,7 +8,7 @@ use crate::api::analysis::provider_text::ProviderText;
 use crate::api::reader::SpecReader;
 use crate::object::non_null;
 
-pub(crate) const PROVIDER: MetricProvider = MetricProvider {
+pub const PROVIDER: MetricProvider = MetricProvider {
     name: "prometheus",
     texts: &[("address", ProviderText::Url), ("query", ProviderText::Query), ("totalQuery", ProviderText::Query)],
     read: |reader, path, value| Some(read(reader, path, value)),

@@ -15,7 +15,7 @@ pub(super) const RANGE_VARIABLE: &str = "$__range";
 
 /// Where the value of a metric comes from. Several providers can share a variant.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum MetricQuery {
+pub enum MetricQuery {
     /// The first sample of an instant query.
     Prometheus {
         /// The address of the server.
@@ -45,7 +45,7 @@ pub(crate) enum MetricQuery {
 
 impl MetricQuery {
     /// The query or URL for people. It ends up in commits, so URLs are shown without secrets.
-    pub(crate) fn describe(&self) -> String {
+    pub fn describe(&self) -> String {
         match self {
             Self::Prometheus { query, .. } => one_line(query),
             Self::Web(web) => without_secrets(&web.url).unwrap_or_else(|| "invalid URL".to_owned()),
@@ -56,26 +56,26 @@ impl MetricQuery {
     }
 
     /// `provider.conversation`, if that is the provider.
-    pub(crate) fn conversation(&self) -> Option<&ConversationQuery> {
+    pub fn conversation(&self) -> Option<&ConversationQuery> {
         if let Self::Conversation(conversation) = self { Some(conversation) } else { None }
     }
 
     /// Whether a judge compares the answers of both versions.
-    pub(crate) fn is_pairwise(&self) -> bool {
+    pub fn is_pairwise(&self) -> bool {
         self.conversation().is_some_and(ConversationQuery::is_pairwise)
     }
 
-    pub(crate) fn pairwise(&self) -> Option<&PairwiseSettings> {
+    pub fn pairwise(&self) -> Option<&PairwiseSettings> {
         self.conversation()?.pairwise.as_ref()
     }
 
     /// Whether it reads a mean and a count from a store of scores.
-    pub(crate) fn reads_scores(&self) -> bool {
+    pub fn reads_scores(&self) -> bool {
         matches!(self, Self::Web(web) if web.total.is_some())
     }
 
     /// `query` of the provider `prometheus`.
-    pub(crate) fn promql(&self) -> Option<&str> {
+    pub fn promql(&self) -> Option<&str> {
         match self {
             Self::Prometheus { query, .. } | Self::PrometheusShare { events: query, .. } => Some(query),
             Self::Web(_) | Self::ArenaEval { .. } | Self::Conversation(_) => None,
@@ -84,7 +84,7 @@ impl MetricQuery {
 
     /// The query for a measurement at `now`, in an analysis that began at `since`. The range is
     /// rounded down, so that it includes no sample from before the analysis.
-    pub(crate) fn at(&self, since: Timestamp, now: Timestamp) -> Self {
+    pub fn at(&self, since: Timestamp, now: Timestamp) -> Self {
         match self {
             Self::PrometheusShare { address, events, total } => {
                 let range = format!("{}s", now.duration_since(since).as_secs().max(1));
@@ -97,12 +97,12 @@ impl MetricQuery {
     }
 
     /// The arguments that only [`Self::at`] replaces.
-    pub(crate) fn time_arguments(&self) -> &'static [&'static str] {
+    pub fn time_arguments(&self) -> &'static [&'static str] {
         if matches!(self, Self::Web(_)) { &TIME_ARGUMENTS } else { &[] }
     }
 
     /// The fields with a count or a mean that depends on none of the `arguments`.
-    pub(crate) fn fields_without(&self, arguments: &[&str]) -> Vec<&'static str> {
+    pub fn fields_without(&self, arguments: &[&str]) -> Vec<&'static str> {
         let fields = match self {
             Self::PrometheusShare { events, total, .. } => {
                 vec![("prometheus.query", events.clone()), ("prometheus.totalQuery", total.clone())]
@@ -115,7 +115,7 @@ impl MetricQuery {
     }
 
     /// The texts that can have placeholders.
-    pub(crate) fn texts_mut(&mut self) -> Vec<(ProviderText, &mut String)> {
+    pub fn texts_mut(&mut self) -> Vec<(ProviderText, &mut String)> {
         match self {
             Self::Prometheus { address, query } => vec![(ProviderText::Url, address), (ProviderText::Query, query)],
             Self::Web(web) => web.texts_mut(),

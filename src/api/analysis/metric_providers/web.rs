@@ -13,7 +13,7 @@ use crate::api::analysis::provider_text::ProviderText;
 use crate::api::reader::{SpecReader, text};
 use crate::object::non_null;
 
-pub(crate) const PROVIDER: MetricProvider = MetricProvider {
+pub const PROVIDER: MetricProvider = MetricProvider {
     name: "web",
     texts: &[("url", ProviderText::Url), ("jsonPath", ProviderText::JsonPath), ("totalPath", ProviderText::JsonPath)],
     read: |reader, path, value| Some(MetricQuery::Web(Box::new(read(reader, path, value)))),
@@ -26,34 +26,34 @@ const DEFAULT_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
 const MAX_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
 
 /// The start of the analysis and the time of the measurement, in RFC 3339 and in Unix milliseconds.
-pub(crate) const TIME_ARGUMENTS: [&str; 4] = ["since", "now", "sinceMs", "nowMs"];
+pub const TIME_ARGUMENTS: [&str; 4] = ["since", "now", "sinceMs", "nowMs"];
 
 /// `provider.web`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct WebQuery {
+pub struct WebQuery {
     /// The URL.
-    pub(crate) url: String,
+    pub url: String,
     /// The request method.
-    pub(crate) method: WebMethod,
+    pub method: WebMethod,
     /// The request headers.
-    pub(crate) headers: BTreeMap<String, String>,
+    pub headers: BTreeMap<String, String>,
     /// The parameters to add to the URL.
-    pub(crate) params: BTreeMap<String, String>,
-    pub(crate) body: Option<Value>,
+    pub params: BTreeMap<String, String>,
+    pub body: Option<Value>,
     /// If set, the number is a mean of scores from 0 to 1.
-    pub(crate) total: Option<WebTotal>,
+    pub total: Option<WebTotal>,
     /// The path of the number in a JSON response. `None`: the response is the number.
-    pub(crate) json_path: Option<String>,
+    pub json_path: Option<String>,
     /// How long the request may take.
-    pub(crate) timeout: SignedDuration,
+    pub timeout: SignedDuration,
 }
 
 /// Where the number of scores is.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct WebTotal {
-    pub(crate) path: String,
+pub struct WebTotal {
+    pub path: String,
     /// The body of a second request. `None`: one response has both numbers.
-    pub(crate) body: Option<Value>,
+    pub body: Option<Value>,
 }
 
 /// `provider.web.method`.

@@ -16,7 +16,7 @@ const MAX_KINDS: usize = 3;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) enum TieReason {
+pub enum TieReason {
     Identical,
     /// The judge has called it a tie in one order.
     Equal,
@@ -27,7 +27,7 @@ pub(crate) enum TieReason {
 }
 
 impl TieReason {
-    pub(crate) fn words(self) -> &'static str {
+    pub fn words(self) -> &'static str {
         match self {
             Self::Identical => "identical answers",
             Self::Equal => "the judge sees no clear difference",
@@ -39,14 +39,14 @@ impl TieReason {
 
 /// A size for each version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct VersionSizes {
-    pub(crate) candidate: u32,
-    pub(crate) stable: u32,
+pub struct VersionSizes {
+    pub candidate: u32,
+    pub stable: u32,
 }
 
 impl VersionSizes {
     /// The rounded means. `None` without sizes.
-    pub(crate) fn mean(all: &[Self]) -> Option<Self> {
+    pub fn mean(all: &[Self]) -> Option<Self> {
         let mean = |size: fn(&Self) -> u32| {
             (all.iter().map(size).map(f64::from).sum::<f64>() / all.len() as f64).round() as u32
         };
@@ -54,44 +54,44 @@ impl VersionSizes {
     }
 
     /// The candidate's size divided by stable's, with three decimals.
-    pub(crate) fn ratio(self) -> Option<MetricValue> {
+    pub fn ratio(self) -> Option<MetricValue> {
         MetricValue::new((1000.0 * f64::from(self.candidate) / f64::from(self.stable)).round() / 1000.0)
     }
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub(crate) struct PairFindings {
+pub struct PairFindings {
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) tie_reasons: BTreeMap<TieReason, u32>,
+    pub tie_reasons: BTreeMap<TieReason, u32>,
     /// Only the kinds with the most losses.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) losses_by_kind: BTreeMap<String, u32>,
+    pub losses_by_kind: BTreeMap<String, u32>,
     /// How many cases both versions or the judge have refused.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) left_out: Option<u32>,
+    pub left_out: Option<u32>,
     /// The characters of all answers in a case.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) mean_length: Option<VersionSizes>,
+    pub mean_length: Option<VersionSizes>,
     /// The input and output tokens of a case.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) mean_tokens: Option<VersionSizes>,
+    pub mean_tokens: Option<VersionSizes>,
 }
 
 impl PairFindings {
-    pub(crate) fn ties(&self, reason: TieReason) -> u32 {
+    pub fn ties(&self, reason: TieReason) -> u32 {
         self.tie_reasons.get(&reason).copied().unwrap_or(0)
     }
 
     /// The kinds with the most losses, the worst first.
-    pub(crate) fn main_kinds(&self) -> impl Iterator<Item = (String, u32)> {
+    pub fn main_kinds(&self) -> impl Iterator<Item = (String, u32)> {
         let mut kinds = Vec::from_iter(self.losses_by_kind.clone());
         kinds.sort_by_key(|(_, losses)| Reverse(*losses));
         kinds.into_iter().take(MAX_KINDS)
     }
 
     /// What can explain the losses of a candidate.
-    pub(crate) fn about_losses(&self) -> Vec<String> {
+    pub fn about_losses(&self) -> Vec<String> {
         let mut remarks = Vec::new();
         if !self.losses_by_kind.is_empty() {
             let kinds = self.main_kinds().map(|(kind, losses)| format!("{} ({losses})", inert(&kind)));
@@ -107,7 +107,7 @@ impl PairFindings {
         remarks
     }
 
-    pub(crate) fn remarks(&self) -> Vec<String> {
+    pub fn remarks(&self) -> Vec<String> {
         let mut remarks = Vec::new();
         if let Some((reason, count)) = self.tie_reasons.iter().max_by_key(|(_, count)| **count) {
             remarks.push(format!("most ties: {} ({count})", reason.words()));
@@ -120,7 +120,7 @@ impl PairFindings {
         remarks
     }
 
-    pub(crate) fn about_tokens(&self) -> Option<String> {
+    pub fn about_tokens(&self) -> Option<String> {
         let VersionSizes { candidate, stable } = self.mean_tokens?;
         Some(format!("mean tokens {candidate} (stable {stable})"))
     }

@@ -3,9 +3,9 @@
 //! Without a `verdict`, this is a one-sided sign test. Each case counts once, because a repeated
 //! case tends to repeat its result.
 
-pub(crate) mod findings;
-pub(crate) mod sequential;
-pub(crate) mod settings;
+pub mod findings;
+pub mod sequential;
+pub mod settings;
 
 use std::fmt;
 
@@ -20,12 +20,12 @@ const RISK: f64 = 0.01;
 const POWER: f64 = 0.8;
 
 /// Fewer losses in a row are more likely than [`RISK`].
-pub(crate) const MIN_CASES: usize = 7;
+pub const MIN_CASES: usize = 7;
 
 /// The result of one case for the candidate, in the order in which people want to read them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) enum PairOutcome {
+pub enum PairOutcome {
     Loss,
     Win,
     Tie,
@@ -33,33 +33,33 @@ pub(crate) enum PairOutcome {
 
 /// The results of all compared cases.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct PairTally {
-    pub(crate) losses: u32,
-    pub(crate) wins: u32,
-    pub(crate) ties: u32,
+pub struct PairTally {
+    pub losses: u32,
+    pub wins: u32,
+    pub ties: u32,
 }
 
 impl PairTally {
-    pub(crate) fn total(self) -> u32 {
+    pub fn total(self) -> u32 {
         self.losses.saturating_add(self.wins).saturating_add(self.ties)
     }
 
-    pub(crate) fn without_ties(self, count: u32) -> Self {
+    pub fn without_ties(self, count: u32) -> Self {
         Self { ties: self.ties.saturating_sub(count), ..self }
     }
 
-    pub(crate) fn is_worse(self) -> bool {
+    pub fn is_worse(self) -> bool {
         self.losses >= losses_needed(self.losses + self.wins)
     }
 
     /// The chance that an equal candidate wins no more of the decided cases than this one.
-    pub(crate) fn chance_if_equal(self) -> f64 {
+    pub fn chance_if_equal(self) -> f64 {
         binomial(self.losses + self.wins, 0.5).take(self.wins as usize + 1).sum()
     }
 
     /// The smallest percentage of worse answers that as many cases would detect. It assumes that
     /// the other cases are decided by chance as often as these were. `None`: they are too few.
-    pub(crate) fn detectable_percent(self) -> Option<u32> {
+    pub fn detectable_percent(self) -> Option<u32> {
         let noise = f64::from(self.wins.min(self.losses)) / f64::from(self.total().max(1));
         (5..=100).step_by(5).find(|percent| {
             let worse = f64::from(*percent) / 100.0;

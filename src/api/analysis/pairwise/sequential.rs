@@ -16,7 +16,7 @@ use crate::api::analysis::verdict::{OnUndecided, Standing, VerdictLimits};
 const BETS: [(f64, f64); 2] = [(0.9, 0.3), (0.1, 0.8)];
 
 /// With fewer cases, a whole kind of questions could be missing.
-pub(crate) const MIN_TO_PASS: u32 = 30;
+pub const MIN_TO_PASS: u32 = 30;
 
 /// From so many cases, a candidate passes at this capital or less.
 const PASSES: [(u32, f64); 2] = [(MIN_TO_PASS, 0.125), (70, 1.0)];
@@ -31,17 +31,17 @@ const LAST_LOOK: f64 = 0.5;
 const UNLIKELY: f64 = 0.005;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct SequentialTest(pub(crate) VerdictLimits);
+pub struct SequentialTest(pub VerdictLimits);
 
 impl SequentialTest {
     /// Whether the test needs no more cases.
-    pub(crate) fn is_clear(self, tally: PairTally) -> bool {
+    pub fn is_clear(self, tally: PairTally) -> bool {
         let passes = PASSES.iter().any(|(cases, limit)| tally.total() >= *cases && capital(tally) <= *limit);
         passes || self.is_worse(tally)
     }
 
     /// The result when no more cases run.
-    pub(crate) fn standing(self, tally: PairTally) -> Standing {
+    pub fn standing(self, tally: PairTally) -> Standing {
         let surplus = tally.losses.saturating_sub(tally.wins);
         let chance = tally.chance_if_equal();
         let is_close = surplus * CASES_PER_SURPLUS_LOSS <= tally.total() && chance > UNLIKELY;
@@ -57,7 +57,7 @@ impl SequentialTest {
     }
 
     /// How many losses in a row fail a candidate.
-    pub(crate) fn min_losses(self) -> u32 {
+    pub fn min_losses(self) -> u32 {
         let mut tally = PairTally::default();
         while self.standing(tally) != Standing::Failed {
             tally.losses += 1;

@@ -10,18 +10,18 @@ use crate::ids::MetricValue;
 use crate::object::non_null;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct PairwiseSettings {
-    pub(crate) purpose: String,
+pub struct PairwiseSettings {
+    pub purpose: String,
     /// Whether the judge gets the prompt of stable.
-    pub(crate) includes_prompt: bool,
-    pub(crate) max_token_ratio: Option<MetricValue>,
+    pub includes_prompt: bool,
+    pub max_token_ratio: Option<MetricValue>,
     /// `verdict` of the metric. `None`: all cases run, and the sign test decides.
-    pub(crate) verdict: Option<SequentialTest>,
+    pub verdict: Option<SequentialTest>,
 }
 
 impl PairwiseSettings {
     /// What the candidate's tokens, divided by those of stable, have to meet.
-    pub(crate) fn token_condition(&self) -> Option<SuccessCondition> {
+    pub fn token_condition(&self) -> Option<SuccessCondition> {
         SuccessCondition::parse(&format!("result[0] <= {}", self.max_token_ratio?.get())).ok()
     }
 }

@@ -14,14 +14,14 @@ const ODDS_FACTORS: [f64; 5] = [1.1, 1.5, 2.25, 4.0, 16.0];
 
 /// Scores from 0 to 1, each with how often it occurs. Prometheus counts in fractions.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Samples(Vec<(f64, f64)>);
+pub struct Samples(Vec<(f64, f64)>);
 
 /// The constructors refuse NaN.
 impl Eq for Samples {}
 
 impl Samples {
     /// `total` samples, of which the share `mean` has the score 1 and the others have 0.
-    pub(crate) fn of_share(mean: f64, total: f64) -> Option<Self> {
+    pub fn of_share(mean: f64, total: f64) -> Option<Self> {
         let is_valid = (0.0..=1.0).contains(&mean) && total.is_finite() && total >= 0.0;
         is_valid.then(|| Self(vec![(1.0, mean * total), (0.0, (1.0 - mean) * total)]))
     }
@@ -32,23 +32,23 @@ impl Samples {
     }
 
     /// One sample for each score. `None` if a score is not from 0 to 1.
-    pub(crate) fn of_scores(scores: impl IntoIterator<Item = f64>) -> Option<Self> {
+    pub fn of_scores(scores: impl IntoIterator<Item = f64>) -> Option<Self> {
         let once = |score: f64| (0.0..=1.0).contains(&score).then_some((score, 1.0));
         scores.into_iter().map(once).collect::<Option<_>>().map(Self)
     }
 
     /// These samples and those of `other`.
-    pub(crate) fn and(mut self, other: &Self) -> Self {
+    pub fn and(mut self, other: &Self) -> Self {
         self.0.extend(&other.0);
         self
     }
 
-    pub(crate) fn count(&self) -> f64 {
+    pub fn count(&self) -> f64 {
         self.0.iter().map(|(_, count)| count).sum()
     }
 
     /// NaN without samples.
-    pub(crate) fn mean(&self) -> f64 {
+    pub fn mean(&self) -> f64 {
         self.0.iter().map(|(score, count)| score * count).sum::<f64>() / self.count()
     }
 
@@ -58,7 +58,7 @@ impl Samples {
     }
 
     /// Whether the true mean is below `threshold`, with at most `risk` of an error.
-    pub(crate) fn show_below(&self, threshold: f64, risk: f64) -> bool {
+    pub fn show_below(&self, threshold: f64, risk: f64) -> bool {
         self.mirrored().show_above(1.0 - threshold, risk)
     }
 

@@ -14,47 +14,47 @@ const DEFAULT_MARGIN: f64 = 0.1;
 
 /// The share of the risk with which pairs may fail an equal candidate. With all of it, almost 2 %
 /// of them would be rolled back. Live samples stay below 1 % by themselves.
-pub(crate) const RISK_OF_FAILING_PAIRS: f64 = 0.2;
+pub const RISK_OF_FAILING_PAIRS: f64 = 0.2;
 
 /// The arguments with which a query selects a version, with their values for the candidate and for
 /// stable. They are those of the pods' label `track`, of `OMNIA_VARIANT`, and of the pods' names.
-pub(crate) const VERSION_ARGUMENTS: [(&str, [&str; 2]); 3] =
+pub const VERSION_ARGUMENTS: [(&str, [&str; 2]); 3] =
     [("track", ["canary", "stable"]), ("variant", ["candidate", "stable"]), ("trackPodSuffix", POD_SUFFIXES)];
 
 /// Patterns for what follows the agent's name in the name of a pod. The hash of a ReplicaSet has no
 /// vowels, which tells it from the names of other workloads.
-pub(crate) const POD_SUFFIXES: [&str; 2] = ["-canary-[^-aeiou]+(-[^-]+)?", "(-stable)?-[^-aeiou]+(-[^-]+)?"];
+pub const POD_SUFFIXES: [&str; 2] = ["-canary-[^-aeiou]+(-[^-]+)?", "(-stable)?-[^-aeiou]+(-[^-]+)?"];
 
 /// What the name of a metric ends with where it stands for the measurements of stable.
-pub(crate) const STABLE_SUFFIX: &str = " (stable)";
+pub const STABLE_SUFFIX: &str = " (stable)";
 
 /// `compareWithStable`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct StableComparison {
-    pub(crate) margin: MetricValue,
+pub struct StableComparison {
+    pub margin: MetricValue,
     /// What measures the live traffic of stable. `None`: each drawn case goes to both versions.
-    pub(crate) live_query: Option<MetricQuery>,
+    pub live_query: Option<MetricQuery>,
 }
 
 /// The samples of both versions.
-pub(crate) enum ComparedSamples {
+pub enum ComparedSamples {
     Live { candidate: Samples, stable: Samples },
     Paired(PairCounts),
 }
 
 /// How many cases each version has passed, of those that both have got.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct PairCounts {
-    pub(crate) total: u32,
-    pub(crate) candidate: u32,
-    pub(crate) stable: u32,
+pub struct PairCounts {
+    pub total: u32,
+    pub candidate: u32,
+    pub stable: u32,
     /// The cases that stable has passed and the candidate has failed.
-    pub(crate) only_stable: u32,
+    pub only_stable: u32,
 }
 
 impl PairCounts {
     /// One case, and whether each version has passed it.
-    pub(crate) fn of_case([candidate, stable]: [bool; 2]) -> Self {
+    pub fn of_case([candidate, stable]: [bool; 2]) -> Self {
         Self {
             total: 1,
             candidate: candidate.into(),
@@ -64,7 +64,7 @@ impl PairCounts {
     }
 
     /// These cases and those of `other`.
-    pub(crate) fn and(self, other: Self) -> Self {
+    pub fn and(self, other: Self) -> Self {
         Self {
             total: self.total.saturating_add(other.total),
             candidate: self.candidate.saturating_add(other.candidate),
@@ -76,7 +76,7 @@ impl PairCounts {
 
 impl ComparedSamples {
     /// The means of the candidate and of stable. `None` if one has no samples.
-    pub(crate) fn means(&self) -> Option<[MetricValue; 2]> {
+    pub fn means(&self) -> Option<[MetricValue; 2]> {
         let [candidate, stable] = match self {
             Self::Live { candidate, stable } => [candidate.mean(), stable.mean()],
             Self::Paired(pairs) => [pairs.candidate, pairs.stable].map(|it| f64::from(it) / f64::from(pairs.total)),
@@ -100,7 +100,7 @@ impl ComparedSamples {
 impl VerdictRule {
     /// What the samples of both versions show. `before` is the standing after the last measurement.
     /// `None` without samples or without a comparison.
-    pub(crate) fn compare(&self, samples: &ComparedSamples, before: Option<Standing>) -> Option<Evidence> {
+    pub fn compare(&self, samples: &ComparedSamples, before: Option<Standing>) -> Option<Evidence> {
         let (margin, [mean, of_stable]) = (self.comparison.as_ref()?.margin.get(), samples.means()?);
         let count = match samples {
             ComparedSamples::Live { candidate, .. } => candidate.count().round(),
@@ -119,14 +119,14 @@ impl VerdictRule {
     }
 
     /// The margin and the share of failures that the condition allows, if the margin is greater.
-    pub(crate) fn excess_margin(&self) -> Option<[f64; 2]> {
+    pub fn excess_margin(&self) -> Option<[f64; 2]> {
         let allowed = (self.perfect_mean() - self.threshold.get()).abs();
         let [margin, allowed] = [self.comparison.as_ref()?.margin.get(), allowed].map(rounded);
         (margin > allowed).then_some([margin, allowed])
     }
 
     /// Whether both means are on the wrong side of the threshold.
-    pub(crate) fn is_missed_by_both(&self, means: [MetricValue; 2]) -> bool {
+    pub fn is_missed_by_both(&self, means: [MetricValue; 2]) -> bool {
         means.iter().all(|mean| self.upright(mean.get()) < self.upright(self.threshold.get()))
     }
 
@@ -151,7 +151,7 @@ impl VerdictRule {
     }
 
     /// What the candidate has to meet, for people: `condition`, or the margin to stable.
-    pub(crate) fn requirement(&self, condition: &SuccessCondition) -> SuccessCondition {
+    pub fn requirement(&self, condition: &SuccessCondition) -> SuccessCondition {
         let Some(StableComparison { margin, .. }) = &self.comparison else { return condition.clone() };
         let (operator, sign) = if self.is_lower_limit { (">=", '-') } else { ("<=", '+') };
         condition.written_as(format!("result[0] {operator} stable {sign} {margin}"))

@@ -2,7 +2,7 @@
 //! mean is.
 
 mod betting;
-pub(crate) mod comparison;
+pub mod comparison;
 #[cfg(test)]
 mod tests;
 
@@ -19,7 +19,7 @@ use crate::ids::MetricValue;
 use crate::object::non_null;
 use crate::text::counted;
 
-pub(crate) use betting::Samples;
+pub use betting::Samples;
 use comparison::{ComparedSamples, StableComparison};
 
 const DEFAULT_CONFIDENCE: f64 = 0.95;
@@ -31,7 +31,7 @@ const MAX_CONVERSATIONS: u32 = 2000;
 
 /// How many cases Serin draws between two looks at the samples. More would go on long after the
 /// verdict is clear, and fewer would need many intervals.
-pub(crate) const DRAWS: u32 = 20;
+pub const DRAWS: u32 = 20;
 
 /// session-api lists no more sessions.
 const MAX_SESSIONS: u32 = 10_000;
@@ -39,10 +39,10 @@ const MAX_SESSIONS: u32 = 10_000;
 /// `verdict` of a metric, with the threshold of its `successCondition`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VerdictRule {
-    pub(crate) confidence: MetricValue,
-    pub(crate) max_samples: u32,
-    pub(crate) on_undecided: OnUndecided,
-    pub(crate) comparison: Option<StableComparison>,
+    pub confidence: MetricValue,
+    pub max_samples: u32,
+    pub on_undecided: OnUndecided,
+    pub comparison: Option<StableComparison>,
     threshold: MetricValue,
     /// Whether a good candidate has a mean above the threshold.
     is_lower_limit: bool,
@@ -50,16 +50,16 @@ pub struct VerdictRule {
 
 /// The fields that each kind of `verdict` has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct VerdictLimits {
-    pub(crate) confidence: MetricValue,
-    pub(crate) max_samples: u32,
-    pub(crate) on_undecided: OnUndecided,
+pub struct VerdictLimits {
+    pub confidence: MetricValue,
+    pub max_samples: u32,
+    pub on_undecided: OnUndecided,
 }
 
 /// What follows if `maxSamples` have not decided.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) enum OnUndecided {
+pub enum OnUndecided {
     /// The rollout waits for a person.
     Hold,
     Pass,
@@ -68,7 +68,7 @@ pub(crate) enum OnUndecided {
 
 impl OnUndecided {
     /// Whether a metric fails with this standing.
-    pub(crate) fn fails(self, standing: Standing) -> bool {
+    pub fn fails(self, standing: Standing) -> bool {
         standing == Standing::Failed || standing == Standing::Undecided && self == Self::Fail
     }
 }
@@ -104,7 +104,7 @@ pub enum Standing {
 
 impl Standing {
     /// For people.
-    pub(crate) fn words(self) -> &'static str {
+    pub fn words(self) -> &'static str {
         match self {
             Self::LeansToPass => "leans towards passing",
             Self::LeansToFail => "leans towards failing",
@@ -115,7 +115,7 @@ impl Standing {
     }
 
     /// Whether more samples are needed.
-    pub(crate) fn is_open(self) -> bool {
+    pub fn is_open(self) -> bool {
         matches!(self, Self::LeansToPass | Self::LeansToFail)
     }
 }
@@ -123,7 +123,7 @@ impl Standing {
 impl VerdictRule {
     /// What `samples` show. `before` is the standing after the last measurement. `None` without
     /// samples.
-    pub(crate) fn weigh(&self, samples: &Samples, before: Option<Standing>) -> Option<Evidence> {
+    pub fn weigh(&self, samples: &Samples, before: Option<Standing>) -> Option<Evidence> {
         let (mean, count) = (MetricValue::new(samples.mean())?, samples.count().round());
         let looks_good = self.upright(mean.get()) >= self.upright(self.threshold.get());
         Some(Evidence {
@@ -161,7 +161,7 @@ impl VerdictRule {
     }
 
     /// Whether the metric fails with this standing.
-    pub(crate) fn fails(&self, standing: Standing) -> bool {
+    pub fn fails(&self, standing: Standing) -> bool {
         self.on_undecided.fails(standing)
     }
 
@@ -174,25 +174,25 @@ impl VerdictRule {
     }
 
     /// The mean of a candidate that never goes wrong.
-    pub(crate) fn perfect_mean(&self) -> f64 {
+    pub fn perfect_mean(&self) -> f64 {
         self.example(0.0)
     }
 
     /// The mean of a candidate that goes wrong half as often as it may.
-    pub(crate) fn good_mean(&self) -> f64 {
+    pub fn good_mean(&self) -> f64 {
         self.example(0.5)
     }
 
     /// The mean of a candidate that goes wrong twice as often as it may. In a comparison, it is
     /// worse than [`Self::good_mean`] by twice the margin.
-    pub(crate) fn bad_mean(&self) -> f64 {
+    pub fn bad_mean(&self) -> f64 {
         let worse = |it: &StableComparison| (self.good_mean() - self.upright(2.0 * it.margin.get())).clamp(0.0, 1.0);
         self.comparison.as_ref().map_or_else(|| self.example(2.0), worse)
     }
 
     /// About how many scores of 0 or 1 decide about a candidate with this true mean. In a
     /// comparison, stable has [`Self::good_mean`] and as many samples.
-    pub(crate) fn samples_needed(&self, mean: f64) -> u32 {
+    pub fn samples_needed(&self, mean: f64) -> u32 {
         let decides = |count: u32| match &self.comparison {
             None => Samples::of_share(mean, count.into()).is_some_and(|it| self.decide(&it).is_some()),
             Some(comparison) => ComparedSamples::example(comparison, [mean, self.good_mean()], count)
@@ -209,7 +209,7 @@ impl VerdictRule {
 
 impl Evidence {
     /// For people. `of_stable` is the mean that the candidate is compared with.
-    pub(crate) fn describe(&self, of_stable: Option<MetricValue>) -> String {
+    pub fn describe(&self, of_stable: Option<MetricValue>) -> String {
         let standing = self.standing.words();
         let stable = of_stable.map(|mean| format!(" (stable {})", rounded(mean.get()))).unwrap_or_default();
         format!("{}, mean {}{stable}, {standing}", counted(self.samples, "sample"), rounded(self.mean.get()))
@@ -223,7 +223,7 @@ impl fmt::Display for Evidence {
 }
 
 /// A share with three significant digits.
-pub(crate) fn rounded(share: f64) -> f64 {
+pub fn rounded(share: f64) -> f64 {
     format!("{share:.2e}").parse().unwrap_or(share)
 }
 

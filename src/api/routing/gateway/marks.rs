@@ -100,7 +100,7 @@ pub(super) fn is_header(header: &Value, name: &str) -> bool {
 }
 
 /// Lets a backend or a rule set a request header, or no longer. It can have one filter for that.
-pub(crate) fn set_header(parent: &mut Value, name: &str, value: Option<&str>) {
+pub fn set_header(parent: &mut Value, name: &str, value: Option<&str>) {
     let mut filters = items(&parent["filters"]).to_vec();
     let index = filters.iter().position(|filter| filter["type"] == "RequestHeaderModifier").unwrap_or_else(|| {
         filters.push(json!({"type": "RequestHeaderModifier", "requestHeaderModifier": {}}));

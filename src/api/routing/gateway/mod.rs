@@ -14,16 +14,16 @@ use crate::api::reader::text;
 use crate::api::routing::split::{AddedRules, HeaderRouting, HeaderRule, Split, VARIANT_HEADER};
 use crate::ids::{AgentKey, Weight};
 use crate::object::Object;
-pub(crate) use marks::set_header;
+pub use marks::set_header;
 use marks::{
     Backend, RULE_HEADER, WEIGHTS, added_for, agent_of_copy, backends, header_of, is_header, restored, weight_of,
 };
 
 /// The field of an agent.
-pub(crate) const FIELD: &str = "/spec/rollout/trafficRouting/gateway";
+pub const FIELD: &str = "/spec/rollout/trafficRouting/gateway";
 
 /// Its field with the timeout of Serin's own route.
-pub(crate) const TIMEOUT: &str = "/spec/rollout/trafficRouting/gateway/timeout";
+pub const TIMEOUT: &str = "/spec/rollout/trafficRouting/gateway/timeout";
 
 /// The API allows 16 rules with 128 matches in all, and weights of up to a million.
 const MAX_RULES: usize = 16;
@@ -54,7 +54,7 @@ pub struct GatewayRouting {
 }
 
 impl GatewaySpec {
-    pub(crate) fn read(value: &Value) -> Self {
+    pub fn read(value: &Value) -> Self {
         let list = |pointer| value.pointer(pointer).and_then(Value::as_array).cloned().unwrap_or_default();
         let rules = list("/httpRoute/rules").iter().filter_map(Value::as_str).map(str::to_owned).collect();
         let routing = GatewayRouting { http_route: text(value, "/httpRoute/name"), rules };
@@ -64,17 +64,17 @@ impl GatewaySpec {
 
 /// How Serin may write a split into a route.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct SplitForm {
+pub struct SplitForm {
     /// Whether each backend gets a filter that sets [`VARIANT_HEADER`].
-    pub(crate) has_backend_filters: bool,
+    pub has_backend_filters: bool,
     /// Whether a rule with a name gets copies. They have no name, so they escape each policy that
     /// targets the rule by it.
-    pub(crate) copies_named_rules: bool,
+    pub copies_named_rules: bool,
 }
 
 impl SplitForm {
     /// The form that an agent asks for.
-    pub(crate) fn of_agent(agent: &Object) -> Self {
+    pub fn of_agent(agent: &Object) -> Self {
         let gateway = agent.at(FIELD).unwrap_or(&Value::Null);
         Self {
             has_backend_filters: gateway["backendFilters"] != false,
@@ -83,7 +83,7 @@ impl SplitForm {
     }
 }
 
-pub(crate) fn items(list: &Value) -> &[Value] {
+pub fn items(list: &Value) -> &[Value] {
     list.as_array().map(Vec::as_slice).unwrap_or_default()
 }
 
@@ -94,17 +94,17 @@ impl GatewayRouting {
     }
 
     /// The rules that lead to the agent, as they are without a split.
-    pub(crate) fn own_rules(&self, agent: &AgentKey, route: &Object) -> Vec<Value> {
+    pub fn own_rules(&self, agent: &AgentKey, route: &Object) -> Vec<Value> {
         restored(agent, rules_of(route)).into_iter().filter(|rule| self.is_for(agent, rule)).collect()
     }
 
     /// The name of the first such rule that has one.
-    pub(crate) fn named_rule(&self, agent: &AgentKey, route: &Object) -> Option<String> {
+    pub fn named_rule(&self, agent: &AgentKey, route: &Object) -> Option<String> {
         self.own_rules(agent, route).iter().find_map(|rule| text(rule, "/name"))
     }
 
     /// The form of the split that a live route has.
-    pub(crate) fn live_form(&self, agent: &AgentKey, route: &Object) -> SplitForm {
+    pub fn live_form(&self, agent: &AgentKey, route: &Object) -> SplitForm {
         let mut own = rules_of(route).iter().filter(|rule| self.is_for(agent, rule));
         let has_copies = rules_of(route).iter().any(|rule| added_for(agent, rule).is_some());
         SplitForm {
@@ -115,7 +115,7 @@ impl GatewayRouting {
 
     /// The candidate's share, or the largest one if the rules differ. `None`: no rule leads to the
     /// agent.
-    pub(crate) fn weight(&self, agent: &AgentKey, route: &Object) -> Option<Weight> {
+    pub fn weight(&self, agent: &AgentKey, route: &Object) -> Option<Weight> {
         let of_rule = |rule: &Value| {
             let total = |is_counted: fn(Backend) -> bool| -> u64 {
                 let counted = backends(agent, rule).filter(|(service, _)| service.is_some_and(is_counted));
@@ -129,7 +129,7 @@ impl GatewayRouting {
     }
 
     /// Why Serin cannot split the traffic with a route of the user. `None`: it can.
-    pub(crate) fn problem(
+    pub fn problem(
         &self,
         agent: &AgentKey,
         route: &Object,
@@ -173,7 +173,7 @@ impl GatewayRouting {
 
     /// Writes a split into a route, in place of an earlier one. Everything else stays. A split that
     /// needs copies which `form` forbids is left out.
-    pub(crate) fn set_split(&self, agent: &AgentKey, route: &mut Object, split: &Split, form: SplitForm) {
+    pub fn set_split(&self, agent: &AgentKey, route: &mut Object, split: &Split, form: SplitForm) {
         let may_copy = || form.copies_named_rules || self.named_rule(agent, route).is_none();
         let is_split = *split != Split::default() && (split.rules.is_empty() || may_copy());
         let (mut rules, mut added) = (restored(agent, rules_of(route)), Vec::new());
@@ -206,7 +206,7 @@ impl GatewayRouting {
 }
 
 /// Why a named rule gets no copies for headers.
-pub(crate) fn escapes_policies(rule: &str, route: &str) -> String {
+pub fn escapes_policies(rule: &str, route: &str) -> String {
     format!(
         "pinVersion and previewHeader need copies of rule {rule:?} of HTTPRoute {route:?}, and a policy that targets the \
          rule by its name would not apply to them"
@@ -214,7 +214,7 @@ pub(crate) fn escapes_policies(rule: &str, route: &str) -> String {
 }
 
 /// What to do about that.
-pub(crate) const CONFIRM_COPIES: &str =
+pub const CONFIRM_COPIES: &str =
     "attach such policies to the whole route, then set trafficRouting.gateway.httpRoute.copyNamedRules to true";
 
 fn rules_of(route: &Object) -> &[Value] {
@@ -222,12 +222,12 @@ fn rules_of(route: &Object) -> &[Value] {
 }
 
 /// Whether a route also leads to other backends than the agent.
-pub(crate) fn has_other_backends(agent: &AgentKey, route: &Object) -> bool {
+pub fn has_other_backends(agent: &AgentKey, route: &Object) -> bool {
     rules_of(route).iter().flat_map(|rule| backends(agent, rule)).any(|(service, _)| service.is_none())
 }
 
 /// The rules for headers that Serin has added to a route.
-pub(crate) fn added_rules(agent: &AgentKey, route: &Object) -> AddedRules {
+pub fn added_rules(agent: &AgentKey, route: &Object) -> AddedRules {
     AddedRules::read(rules_of(route).iter().filter_map(|rule| Some((added_for(agent, rule)?, rule))))
 }
 

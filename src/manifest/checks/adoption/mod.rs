@@ -6,7 +6,7 @@
 //! | `placeholders` | values that the previous tool has substituted |
 
 mod deployment;
-pub(crate) mod placeholders;
+pub mod placeholders;
 
 use std::collections::BTreeMap;
 
@@ -29,7 +29,7 @@ fn guarded_workload(agent: &Object) -> Option<Workload<'_>> {
 }
 
 /// Notes on the agents that `is_checked` selects. These setups can work, so they are no warnings.
-pub(crate) fn adoption_notes(desired: &Desired, rules: &Rules, is_checked: impl Fn(&ObjectKey) -> bool) -> Vec<String> {
+pub fn adoption_notes(desired: &Desired, rules: &Rules, is_checked: impl Fn(&ObjectKey) -> bool) -> Vec<String> {
     let (mut notes, mut by_namespace) = (Vec::new(), None);
     for (key, manifest) in of_kind(desired, &Kind::AGENT_RUNTIME).filter(|(key, _)| is_checked(key)) {
         let agent = manifest.object();

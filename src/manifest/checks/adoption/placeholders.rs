@@ -18,7 +18,7 @@ static VARIABLE: LazyLock<Regex> = LazyLock::new(|| {
 });
 
 /// Whether the live object most likely has the real values, and the manifest does not.
-pub(crate) fn lacks_real_values(object: &Object) -> bool {
+pub fn lacks_real_values(object: &Object) -> bool {
     let mut annotations = object.at("/metadata/annotations").and_then(Value::as_object).into_iter().flatten();
     is_never_updated(object)
         || object.annotation("config.kubernetes.io/local-config") == Some("true")
@@ -26,7 +26,7 @@ pub(crate) fn lacks_real_values(object: &Object) -> bool {
         || annotations.any(|(name, _)| name.starts_with("avp.kubernetes.io/"))
 }
 
-pub(crate) fn placeholder_notes(desired: &Desired) -> impl Iterator<Item = String> {
+pub fn placeholder_notes(desired: &Desired) -> impl Iterator<Item = String> {
     desired.objects.iter().filter(|(key, _)| key.kind.group != Kind::AGENT_RUNTIME.group).filter_map(|(key, manifest)| {
         let object = manifest.object();
         if lacks_real_values(&object) {

@@ -67,7 +67,7 @@ pub(in crate::manifest) fn check_packs(
 
 /// Whether the candidate of an agent has an invalid pack, and its spec a valid one. `false` if the
 /// manifests do not have both.
-pub(crate) fn has_invalid_candidate(desired: &Desired, agent: &ObjectKey) -> bool {
+pub fn has_invalid_candidate(desired: &Desired, agent: &ObjectKey) -> bool {
     let Some(manifest) = desired.objects.get(agent).map(|manifest| manifest.object()) else { return false };
     let Some(check) = PackCheck::of_agent(&manifest) else { return false };
     let packs: Vec<Arc<Object>> = of_kind(desired, &Kind::PROMPT_PACK).map(|(_, pack)| pack.object()).collect();
@@ -142,7 +142,7 @@ fn check_version(
 
 /// Moves the problems of a `pack.json` to their places in the manifest of its ConfigMap. Without
 /// `file`, they only have the line of the object.
-pub(crate) fn place_in_manifest(
+pub fn place_in_manifest(
     found: Vec<Diagnostic>,
     manifest: &Manifest,
     file: Option<&FileFields<'_>>,

@@ -29,20 +29,20 @@ use crate::manifest::schema::validate::{NamedSchemas, validate_json};
 use crate::manifest::syntax::{CheckRule, Diagnostic, Lines, MAX_DIAGNOSTICS, Node, Position, Snippet};
 
 pub(super) use in_manifests::check_packs;
-pub(crate) use in_manifests::{has_invalid_candidate, place_in_manifest};
+pub use in_manifests::{has_invalid_candidate, place_in_manifest};
 
 /// The variable that selects one of several prompts, and its default.
 const PROMPT_VARIABLE: (&str, &str) = ("OMNIA_PROMPT_NAME", "default");
 
 /// The annotation that turns the rule off, for messages.
-pub(crate) const ACCEPT_INVALID_PACK: &str = "`serin.dev/ignore-warnings: invalid-pack`";
+pub const ACCEPT_INVALID_PACK: &str = "`serin.dev/ignore-warnings: invalid-pack`";
 
 static FIELDS: LazyLock<NamedSchemas> =
     LazyLock::new(|| serde_saphyr::from_str(include_str!("fields.yaml")).expect("the embedded schemas are valid"));
 
 /// What the runtime of an agent needs from a pack.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct PackCheck {
+pub struct PackCheck {
     /// The entry prompt of a pack that has several prompts and selects none. `None`: it is in a
     /// Secret or a ConfigMap.
     fallback: Option<String>,
@@ -50,7 +50,7 @@ pub(crate) struct PackCheck {
 
 impl PackCheck {
     /// The check for an AgentRuntime. `None`: it has another framework, or has turned the rule off.
-    pub(crate) fn of_agent(agent: &Object) -> Option<Self> {
+    pub fn of_agent(agent: &Object) -> Option<Self> {
         if !is_promptkit(agent) || ignores(agent) {
             return None;
         }
@@ -66,14 +66,14 @@ impl PackCheck {
 
     /// The check for a PromptPack whose agents are not known. `None`: it has turned the rule off,
     /// or has no `pack.json` and so is most likely for another framework.
-    pub(crate) fn without_agent(pack: &Object, config_map: &Object) -> Option<Self> {
+    pub fn without_agent(pack: &Object, config_map: &Object) -> Option<Self> {
         let fallback = Some(PROMPT_VARIABLE.1.to_owned());
         (!ignores(pack) && pack_file(config_map).is_some()).then_some(Self { fallback })
     }
 
     /// The problems of the pack in a ConfigMap. Their positions and fields are those in
     /// `pack.json`.
-    pub(crate) fn of_config_map(&self, config_map: &Object) -> Vec<Diagnostic> {
+    pub fn of_config_map(&self, config_map: &Object) -> Vec<Diagnostic> {
         if let Some(text) = pack_file(config_map) {
             return self.of_text(&text);
         }
@@ -87,7 +87,7 @@ impl PackCheck {
     }
 
     /// The problems of the `pack.json` at `path`, with their source lines.
-    pub(crate) fn of_file(&self, path: &TreePath, text: &str) -> Vec<Diagnostic> {
+    pub fn of_file(&self, path: &TreePath, text: &str) -> Vec<Diagnostic> {
         let lines = Lines::new(text);
         let place = |it: Diagnostic| Diagnostic { file: path.clone(), snippet: Snippet::of(&lines, it.position), ..it };
         self.of_text(text).into_iter().map(place).collect()

@@ -12,11 +12,11 @@ use crate::measure::conversation::{FailedAnswers, PairwiseTask, sum_up_pairs};
 use crate::text::counted;
 
 /// Most faults of a vendor and most windows of a rate limit end within a minute.
-pub(crate) const OUTAGE_WAIT: Duration = Duration::from_secs(60);
+pub const OUTAGE_WAIT: Duration = Duration::from_secs(60);
 
 /// What happens if the candidate fails for missing answers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ErrorBursts {
+pub enum ErrorBursts {
     WaitedOut,
     /// Users would get those errors during the wait.
     Counted,

@@ -39,7 +39,7 @@ const MAX_SILENT: usize = 3;
 
 /// What the attempts at one measurement share. The keys are the numbers of the cases.
 #[derive(Default)]
-pub(crate) struct TryLedger {
+pub struct TryLedger {
     total: usize,
     stable: StableRole,
     /// Set if the version runs alone.
@@ -109,11 +109,11 @@ impl TryLedger {
         }
     }
 
-    pub(crate) fn compare_with(&mut self, earlier: EarlierFailures) {
+    pub fn compare_with(&mut self, earlier: EarlierFailures) {
         self.earlier = Some(earlier);
     }
 
-    pub(crate) fn unpassed_names(&self) -> BTreeSet<String> {
+    pub fn unpassed_names(&self) -> BTreeSet<String> {
         let unpassed = self.records.values().filter(|record| !self.finding(record).is_pass());
         unpassed.map(|record| record.name.clone()).collect()
     }
@@ -173,12 +173,12 @@ impl TryLedger {
         (0..self.total).filter(|number| !self.has_tried(*number) || self.doubted.contains(number)).collect()
     }
 
-    pub(crate) fn pairs(&self) -> Vec<JudgedPair> {
+    pub fn pairs(&self) -> Vec<JudgedPair> {
         self.judged.values().cloned().collect()
     }
 
     /// `None`: the case has no try.
-    pub(crate) fn case(&self, number: usize) -> Option<ConfirmedCase> {
+    pub fn case(&self, number: usize) -> Option<ConfirmedCase> {
         let record = self.records.get(&number)?;
         self.lost_case(record).or_else(|| Some(record.to_confirmed(self.finding(record))))
     }

@@ -22,7 +22,7 @@ pub(super) struct FoundLoss {
 }
 
 impl TryLedger {
-    pub(crate) fn compare_responses(&mut self, rules: ResponseRules) {
+    pub fn compare_responses(&mut self, rules: ResponseRules) {
         self.response_rules = Some(rules);
     }
 
@@ -71,7 +71,7 @@ impl TryLedger {
     }
 
     /// The try of a case that shows the loss.
-    pub(crate) fn lost_transcript(&self, number: usize) -> Option<CaseTranscript> {
+    pub fn lost_transcript(&self, number: usize) -> Option<CaseTranscript> {
         let record = self.records.get(&number)?;
         let lost = self.lost_case(record)?;
         let mut transcript = record.example.as_ref()?.transcript.clone();

@@ -41,18 +41,18 @@ use crate::measure::{Observation, Places};
 use crate::rollout::state::pairwise::PairwiseResult;
 use crate::text::inert;
 use burst::OtherFindings;
-pub(crate) use burst::{ErrorBursts, OUTAGE_WAIT};
-pub(crate) use ledger::TryLedger;
-pub(crate) use load::LoadLimit;
-pub(crate) use losses::ResponseRules;
-pub(crate) use running::EarlierFailures;
+pub use burst::{ErrorBursts, OUTAGE_WAIT};
+pub use ledger::TryLedger;
+pub use load::LoadLimit;
+pub use losses::ResponseRules;
+pub use running::EarlierFailures;
 
 /// Gets each try with the number of its case, and whether it is now the one to show for the case.
-pub(crate) type CaseObserver<'a> = &'a (dyn Fn(usize, CaseResult, bool) + Sync);
+pub type CaseObserver<'a> = &'a (dyn Fn(usize, CaseResult, bool) + Sync);
 
 /// Why a measurement has no result.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum ConfirmError {
+pub enum ConfirmError {
     #[error("{0}")]
     StableDown(String),
     /// The next attempt has to wait for [`OUTAGE_WAIT`].
@@ -69,27 +69,27 @@ impl From<String> for ConfirmError {
 }
 
 /// One attempt at a measurement.
-pub(crate) struct ConfirmedRun<'a> {
-    pub(crate) runner: CaseRunner<'a>,
-    pub(crate) cases: &'a [TestCase],
+pub struct ConfirmedRun<'a> {
+    pub runner: CaseRunner<'a>,
+    pub cases: &'a [TestCase],
     /// How the IDs of its conversations begin.
-    pub(crate) id: &'a str,
+    pub id: &'a str,
     /// Decides the order of `pairwise`, and the draws of a `verdict`.
-    pub(crate) seed: &'a str,
-    pub(crate) concurrency: usize,
-    pub(crate) verdict: Option<&'a VerdictRule>,
-    pub(crate) is_stable_optional: bool,
-    pub(crate) answers: FailedAnswers,
-    pub(crate) bursts: ErrorBursts,
+    pub seed: &'a str,
+    pub concurrency: usize,
+    pub verdict: Option<&'a VerdictRule>,
+    pub is_stable_optional: bool,
+    pub answers: FailedAnswers,
+    pub bursts: ErrorBursts,
     /// The limit of a namespace, with its name.
-    pub(crate) places: Option<(&'a Places, &'a str)>,
-    pub(crate) finished: &'a FinishedConversations,
-    pub(crate) observer: Option<CaseObserver<'a>>,
+    pub places: Option<(&'a Places, &'a str)>,
+    pub finished: &'a FinishedConversations,
+    pub observer: Option<CaseObserver<'a>>,
 }
 
 impl ConfirmedRun<'_> {
     /// Runs the tries that earlier attempts have left, and sums up all of them.
-    pub(crate) async fn measure(&self) -> Result<Observation, ConfirmError> {
+    pub async fn measure(&self) -> Result<Observation, ConfirmError> {
         let log = &self.finished.log;
         let mut warnings = self.runner.prepare(log).await?;
         self.ledger().begin_attempt(self.cases.len(), self.runner.stable.is_some());

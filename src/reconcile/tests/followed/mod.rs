@@ -440,7 +440,7 @@ fn the_judge_gets_the_prompt_of_stable_and_not_that_in_the_apps_config_map() {
     test.write(VALUES, &FIRST.replace("brief", "refunds take five days"));
     test.deploy();
     let (sender, prompts) = std::sync::mpsc::channel();
-    test.metrics.set_values(Box::new(move |request| {
+    test.metrics.set_script(Box::new(move |request| {
         if let MeasuredQuantity::Conversations(cases) = &request.quantity {
             sender.send(cases.stable_prompt.clone()).unwrap();
         }

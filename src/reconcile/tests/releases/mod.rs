@@ -106,7 +106,7 @@ fn manifests(name: &str, weight: u8, [image, text]: [&str; 2]) -> String {
 
 /// An empty simulation in which the images `unready` and `crashing` fail.
 fn with_failing_images(start: Timestamp, options: SourceOptions) -> AgentTest {
-    let test = AgentTest(Simulation::with_sources(start, vec![options]));
+    let test = AgentTest(Simulation::new(start, vec![options]));
     test.cluster.set_pod_script(Box::new(|_, template| match template.to_string().contains("unready:") {
         true => PodBehaviour::NeverReady,
         false => PodBehaviour::ReadyAfter(SignedDuration::ZERO),

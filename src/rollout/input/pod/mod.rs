@@ -1,7 +1,7 @@
 //! The state of one pod, and how its containers have ended.
 
 #[cfg(test)]
-pub(crate) mod tests;
+pub mod tests;
 
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
@@ -40,19 +40,19 @@ const CANNOT_START: [&str; 7] = [
 ];
 
 /// A pod of an agent.
-pub(crate) struct Pod<'a> {
-    pub(crate) object: &'a Object,
-    pub(crate) side: AgentSide,
-    pub(crate) state: PodState,
+pub struct Pod<'a> {
+    pub object: &'a Object,
+    pub side: AgentSide,
+    pub state: PodState,
     /// When it got this state. For a pod that has never been ready, when it was created.
-    pub(crate) since: Timestamp,
+    pub since: Timestamp,
     /// The largest `restartCount` of its containers.
-    pub(crate) restarts: u32,
+    pub restarts: u32,
 }
 
 /// The state of a pod.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum PodState {
+pub enum PodState {
     /// No node has room for it.
     Unschedulable,
     /// It has never been ready.
@@ -69,17 +69,17 @@ pub(crate) enum PodState {
 }
 
 /// The end of a container.
-pub(crate) struct ContainerExit {
-    pub(crate) at: Option<Timestamp>,
-    pub(crate) is_by_probe: bool,
+pub struct ContainerExit {
+    pub at: Option<Timestamp>,
+    pub is_by_probe: bool,
     /// Such as `container runtime was killed by its liveness probe`. Without the last message of
     /// the container, which may have anything in it.
-    pub(crate) words: String,
+    pub words: String,
 }
 
 impl<'a> Pod<'a> {
     /// Reads a pod. `None`: it has ended, and that says nothing about its version.
-    pub(crate) fn read(object: &'a Object, now: Timestamp) -> Option<Self> {
+    pub fn read(object: &'a Object, now: Timestamp) -> Option<Self> {
         let side = [AgentSide::Stable, AgentSide::Candidate]
             .into_iter()
             .find(|side| object.label(TRACK_LABEL) == Some(side.label()))?;
@@ -87,7 +87,7 @@ impl<'a> Pod<'a> {
     }
 
     /// Like [`Self::read`], for a pod without the track label.
-    pub(crate) fn read_as(object: &'a Object, side: AgentSide, now: Timestamp) -> Option<Self> {
+    pub fn read_as(object: &'a Object, side: AgentSide, now: Timestamp) -> Option<Self> {
         let is_over_limit = exceeded_limit(object).is_some();
         if has_ended(object) && !is_over_limit || end_of_termination(object).is_some_and(|end| now >= end) {
             return None;
@@ -131,24 +131,24 @@ impl<'a> Pod<'a> {
 
     /// Whether its loss of readiness may be an outdated report of the kubelet: it has been down for
     /// less than [`SHORTEST_OUTAGE`], and no container has stopped.
-    pub(crate) fn may_be_outdated(&self, now: Timestamp) -> bool {
+    pub fn may_be_outdated(&self, now: Timestamp) -> bool {
         self.state == PodState::Down && now.duration_since(self.since).abs() < SHORTEST_OUTAGE && !self.has_stopped()
     }
 
     /// When a pod that has just lost its readiness is certain to be down.
-    pub(crate) fn down_at(&self) -> Option<Timestamp> {
+    pub fn down_at(&self) -> Option<Timestamp> {
         let has_been_ready = matches!(self.state, PodState::Ready | PodState::Down);
         (has_been_ready && is_unready(self.object)).then(|| after(self.since, SHORTEST_OUTAGE))
     }
 
     /// When a ready pod is certain to have recovered. While the kubelet restarts a container, it
     /// can report the old one as ready for a moment.
-    pub(crate) fn recovered_at(&self) -> Option<Timestamp> {
+    pub fn recovered_at(&self) -> Option<Timestamp> {
         (self.state == PodState::Ready).then(|| after(self.since, REPORTING_DELAY))
     }
 
     /// Whether a container has ended, and has not been started again.
-    pub(crate) fn has_stopped(&self) -> bool {
+    pub fn has_stopped(&self) -> bool {
         let has_ended = |container: &Value| {
             container.pointer("/state/terminated").is_some()
                 || container.pointer("/state/waiting").is_some() && container.pointer("/lastState/terminated").is_some()
@@ -159,7 +159,7 @@ impl<'a> Pod<'a> {
     /// Turns a `Starting` pod into a `Down` one if it existed at `all_ready_at`, when all pods were
     /// ready. After the kubelet has initialized a pod again, its conditions no longer show that it
     /// was ready.
-    pub(crate) fn knowing(self, all_ready_at: Option<Timestamp>) -> Self {
+    pub fn knowing(self, all_ready_at: Option<Timestamp>) -> Self {
         let was_ready = self.state == PodState::Starting && all_ready_at.is_some_and(|at| self.since <= at);
         let lost_at = condition(self.object, "Ready").and_then(|ready| time(&ready["lastTransitionTime"]));
         match lost_at.filter(|_| was_ready && unready_containers(self.object).next().is_some()) {
@@ -169,13 +169,13 @@ impl<'a> Pod<'a> {
     }
 
     /// When a terminating pod no longer counts, even if its node never confirms its end.
-    pub(crate) fn end_of_termination(&self) -> Option<Timestamp> {
+    pub fn end_of_termination(&self) -> Option<Timestamp> {
         end_of_termination(self.object)
     }
 
     /// The last exit of a container. If the pod is not ready, an exit counts only if it has caused
     /// or followed the loss of readiness.
-    pub(crate) fn exit(&self) -> Option<ContainerExit> {
+    pub fn exit(&self) -> Option<ContainerExit> {
         if let Some(why) = exceeded_limit(self.object) {
             let words = format!("a pod was evicted: {}", one_line(why).trim_end_matches('.'));
             return Some(ContainerExit { at: None, is_by_probe: false, words });
@@ -191,7 +191,7 @@ impl<'a> Pod<'a> {
 
     /// The last exit of a container, read as part of an outage that began at `since`. Unlike
     /// [`Self::exit`], this recognizes a kill by a probe after the pod is ready again.
-    pub(crate) fn exit_in_outage(&self, since: Timestamp) -> Option<ContainerExit> {
+    pub fn exit_in_outage(&self, since: Timestamp) -> Option<ContainerExit> {
         let down = Self { state: PodState::Down, since, ..*self };
         containers(self.object).filter_map(|container| down.exit_of(container)).max_by_key(|exit| exit.at)
     }
@@ -236,13 +236,13 @@ impl<'a> Pod<'a> {
     }
 
     /// Why a pod is down although all its containers run.
-    pub(crate) fn failed_probe(&self) -> String {
+    pub fn failed_probe(&self) -> String {
         let name = unready_containers(self.object).find_map(|container| container["name"].as_str());
         format!("container {} has failed its readiness probe", name.unwrap_or_default())
     }
 
     /// Why the kubelet does not report a pod as ready yet, if a container already runs.
-    pub(crate) fn awaited_probe(&self) -> Option<String> {
+    pub fn awaited_probe(&self) -> Option<String> {
         self.object.condition("ContainersReady").filter(|ready| ready["reason"] == "ContainersNotReady")?;
         let container = unready_containers(self.object).find(|container| container["state"].get("running").is_some());
         let probe = if container?["started"] == false { "startup" } else { "readiness" };
@@ -251,7 +251,7 @@ impl<'a> Pod<'a> {
     }
 
     /// The image that the kubelet cannot pull, and why.
-    pub(crate) fn failed_pull(&self) -> Option<(&'a str, &'a str)> {
+    pub fn failed_pull(&self) -> Option<(&'a str, &'a str)> {
         // The kubelet alternates between these reasons.
         let is_failing = |container: &&Value| {
             ["ErrImagePull", "ImagePullBackOff"].iter().any(|reason| container["state"]["waiting"]["reason"] == *reason)
@@ -262,7 +262,7 @@ impl<'a> Pod<'a> {
     }
 
     /// When one of its containers last started, and so may have pulled its tag.
-    pub(crate) fn last_container_start(&self) -> Timestamp {
+    pub fn last_container_start(&self) -> Timestamp {
         let statuses = self.object.at("/status/containerStatuses").and_then(Value::as_array).into_iter().flatten();
         let runs = statuses.flat_map(|status| [&status["state"]["running"], &status["lastState"]["terminated"]]);
         runs.filter_map(|run| time(&run["startedAt"])).max().unwrap_or_else(|| created(self.object))
@@ -270,14 +270,14 @@ impl<'a> Pod<'a> {
 
     /// Since when the kubelet has tried to run the pod, if a container cannot start or keeps
     /// crashing. A container that only starts slowly is running.
-    pub(crate) fn broken_since(&self) -> Option<Timestamp> {
+    pub fn broken_since(&self) -> Option<Timestamp> {
         let is_broken = matches!(self.state, PodState::Starting | PodState::Down) && has_broken_container(self.object);
         let started = self.object.at("/status/startTime").and_then(time);
         is_broken.then(|| started.map_or(self.since, |started| started.max(self.since)))
     }
 
     /// How long the containers of a ready pod have needed, without the time behind a gate.
-    pub(crate) fn start_duration(&self) -> Option<SignedDuration> {
+    pub fn start_duration(&self) -> Option<SignedDuration> {
         let of_containers =
             self.object.condition("ContainersReady").and_then(|ready| time(&ready["lastTransitionTime"]));
         (self.state == PodState::Ready)
@@ -285,7 +285,7 @@ impl<'a> Pod<'a> {
     }
 
     /// Whether its containers have been started, and it is not ready.
-    pub(crate) fn runs_unready(&self) -> bool {
+    pub fn runs_unready(&self) -> bool {
         let has_run = |container: &Value| {
             container["state"].get("waiting").is_none_or(|waiting| waiting["reason"] == "CrashLoopBackOff")
         };
@@ -293,19 +293,19 @@ impl<'a> Pod<'a> {
     }
 }
 
-pub(crate) fn has_ended(pod: &Object) -> bool {
+pub fn has_ended(pod: &Object) -> bool {
     matches!(pod.text("/status/phase"), Some("Failed" | "Succeeded"))
 }
 
 /// Whether the cluster has stopped a pod or lost its node, through no fault of its version.
-pub(crate) fn is_disrupted(pod: &Object) -> bool {
+pub fn is_disrupted(pod: &Object) -> bool {
     let is_target = pod.condition("DisruptionTarget").is_some_and(|target| target["status"] == "True");
     let is_unreachable = is_unready(pod) && unready_containers(pod).next().is_none();
     exceeded_limit(pod).is_none() && (pod.is_terminating() || has_ended(pod) || is_target || is_unreachable)
 }
 
 /// Whether a container cannot start, or keeps crashing.
-pub(crate) fn has_broken_container(pod: &Object) -> bool {
+pub fn has_broken_container(pod: &Object) -> bool {
     unready_containers(pod).any(|container| match container["state"]["waiting"]["reason"].as_str() {
         Some("CrashLoopBackOff") => container["restartCount"].as_u64() > Some(1),
         reason => reason.is_some_and(|reason| CANNOT_START.contains(&reason)),
@@ -327,18 +327,18 @@ fn condition<'a>(pod: &'a Object, kind: &str) -> Option<&'a Value> {
 }
 
 /// Whether a pod runs, or is being deleted. Its object outlasts its containers by a moment.
-pub(crate) fn needs_controller(pod: &Object, now: Timestamp) -> bool {
+pub fn needs_controller(pod: &Object, now: Timestamp) -> bool {
     end_of_termination(pod).map_or(!has_ended(pod), |end| now < end)
 }
 
 /// Whether a pod should be ready, and is not.
-pub(crate) fn is_unready(pod: &Object) -> bool {
+pub fn is_unready(pod: &Object) -> bool {
     !pod.is_terminating() && condition(pod, "Ready").is_none_or(|ready| ready["status"] != "True")
 }
 
 /// The state of a container, or the condition, that keeps a pod from running. It has a `reason`.
 /// `None`: the pod is starting.
-pub(crate) fn why_failing(pod: &Object) -> Option<&Value> {
+pub fn why_failing(pod: &Object) -> Option<&Value> {
     // Containers that wait for others say `PodInitializing` or `ContainerCreating`.
     let is_failure = |state: &&Value| {
         !["PodInitializing", "ContainerCreating", "Completed"].iter().any(|reason| state["reason"] == *reason)
@@ -362,16 +362,16 @@ fn containers(pod: &Object) -> impl Iterator<Item = &Value> {
     lists.filter_map(|list| pod.at(list)?.as_array()).flatten()
 }
 
-pub(crate) fn unready_containers(pod: &Object) -> impl Iterator<Item = &Value> {
+pub fn unready_containers(pod: &Object) -> impl Iterator<Item = &Value> {
     containers(pod).filter(|container| container["ready"] != true)
 }
 
-pub(crate) fn created(object: &Object) -> Timestamp {
+pub fn created(object: &Object) -> Timestamp {
     object.at("/metadata/creationTimestamp").and_then(time).unwrap_or(Timestamp::MIN)
 }
 
 /// A time of Kubernetes.
-pub(crate) fn time(value: &Value) -> Option<Timestamp> {
+pub fn time(value: &Value) -> Option<Timestamp> {
     value.as_str()?.parse().ok()
 }
 

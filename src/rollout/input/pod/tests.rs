@@ -7,12 +7,12 @@ use super::{Pod, PodState, needs_controller};
 use crate::api::names::TRACK_LABEL;
 use crate::object::Object;
 
-pub(crate) fn at(second: i64) -> Timestamp {
+pub fn at(second: i64) -> Timestamp {
     Timestamp::from_second(1_000_000 + second).unwrap()
 }
 
 /// A pod from second 0, whose readiness has last changed at this second.
-pub(crate) fn pod(is_ready: bool, changed: i64, mut container: Value) -> Object {
+pub fn pod(is_ready: bool, changed: i64, mut container: Value) -> Object {
     let condition = |kind, is_true: bool, second| json!({"type": kind, "status": if is_true { "True" } else { "False" }, "lastTransitionTime": at(second)});
     container["name"] = "runtime".into();
     let probe = json!({"periodSeconds": 20, "failureThreshold": 6});
@@ -29,7 +29,7 @@ pub(crate) fn pod(is_ready: bool, changed: i64, mut container: Value) -> Object 
 }
 
 /// A container that has run from second 2, and has been started again.
-pub(crate) fn restarted(code: i64, reason: &str, second: i64) -> Value {
+pub fn restarted(code: i64, reason: &str, second: i64) -> Value {
     let end = json!({"exitCode": code, "reason": reason, "startedAt": at(2), "finishedAt": at(second)});
     json!({"restartCount": 1, "state": {"running": {"startedAt": at(second)}}, "lastState": {"terminated": end}})
 }

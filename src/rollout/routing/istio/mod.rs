@@ -8,11 +8,11 @@
 //! | `bypasses`, `findings` | who does not get the weight, and what the status says |
 
 mod bypasses;
-pub(crate) mod external;
+pub mod external;
 mod findings;
 mod injection;
 mod lookups;
-pub(crate) mod mesh;
+pub mod mesh;
 mod plain_destination;
 mod rivals;
 mod service;
@@ -43,8 +43,8 @@ use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::routing::Routing;
 use crate::workload::WorkloadSettings;
 
-pub(crate) use subsets::{hidden_policy, version_subsets};
-pub(crate) use user_objects::{keep_owned_fields, replaced_load_balancer};
+pub use subsets::{hidden_policy, version_subsets};
+pub use user_objects::{keep_owned_fields, replaced_load_balancer};
 
 /// How often the namespace and the objects around the routes are read while they matter.
 const NAMESPACE_RETRY: SignedDuration = SignedDuration::from_mins(1);

@@ -47,16 +47,13 @@ pub(super) fn conflict<'a>(world: &'a World, routing: &IstioRouting) -> Option<S
 }
 
 /// The subsets of both versions.
-pub(crate) fn version_subsets(routing: &IstioRouting) -> Vec<Value> {
+pub fn version_subsets(routing: &IstioRouting) -> Vec<Value> {
     let subset = |name: &str, side: AgentSide| json!({"name": name, "labels": {TRACK_LABEL: side.label()}});
     vec![subset(&routing.stable_subset, AgentSide::Stable), subset(&routing.candidate_subset, AgentSide::Candidate)]
 }
 
 /// The `trafficPolicy` that a new rule for the Service would hide, such as a mesh-wide TLS mode.
-pub(crate) fn hidden_policy<'a>(
-    service: &AgentKey,
-    others: impl Iterator<Item = &'a Arc<Object>>,
-) -> Option<&'a Value> {
+pub fn hidden_policy<'a>(service: &AgentKey, others: impl Iterator<Item = &'a Arc<Object>>) -> Option<&'a Value> {
     let is_beside = |rule: &Object| rule.namespace() == service.namespace;
     let matching = others.filter(|rule| {
         rule.is_of(&Kind::DESTINATION_RULE)

@@ -9,12 +9,12 @@
 //! | `surge` | a rollout without extra pods |
 //! | `registration` | pods that a load balancer may not know yet |
 
-pub(crate) mod broken;
-pub(crate) mod missing;
-pub(crate) mod registration;
-pub(crate) mod room;
+pub mod broken;
+pub mod missing;
+pub mod registration;
+pub mod room;
 mod stability;
-pub(crate) mod surge;
+pub mod surge;
 
 use jiff::Timestamp;
 
@@ -28,7 +28,7 @@ use crate::rollout::state::pods::PodRecord;
 use crate::workload::AgentSide;
 
 /// When the pods have to be evaluated again, even if none of them changes.
-pub(crate) fn next_change(agent: &AgentContext<'_>, record: &PodRecord) -> Option<Timestamp> {
+pub fn next_change(agent: &AgentContext<'_>, record: &PodRecord) -> Option<Timestamp> {
     let deadline = agent.progress_deadline();
     let versions = [(AgentSide::Candidate, &record.failures.candidate), (AgentSide::Stable, &record.failures.stable)];
     let unstable = versions.into_iter().filter_map(|(side, pods)| Some((side, pods.instability.as_ref()?)));
@@ -49,7 +49,7 @@ pub(crate) fn next_change(agent: &AgentContext<'_>, record: &PodRecord) -> Optio
 
 /// Whether the engine needs [`World::pods`]. It does not for an agent at rest with all its pods,
 /// unless they have floating tags.
-pub(crate) fn are_needed(world: &World) -> bool {
+pub fn are_needed(world: &World) -> bool {
     let [stable, _] = own_deployments(&world.agent, &world.live);
     let recorded = world.agent_rollout();
     let deployed = world.other_tool.as_ref().and_then(|objects| objects.deployment.as_ref());

@@ -12,9 +12,9 @@
 //!    that field must stay readable.
 //! 5. Add a [`WaitReason`] for each thing that it waits for.
 
-pub(crate) mod analysis;
+pub mod analysis;
 pub(super) mod pause;
-pub(crate) mod pods;
+pub mod pods;
 mod set_weight;
 
 use crate::api::{Pause, Step};
@@ -33,7 +33,7 @@ use crate::workload::AgentSide;
 
 /// Runs the current step and updates its progress. Every kind of step needs available pods of the
 /// candidate.
-pub(crate) fn run(
+pub fn run(
     agent: &AgentContext<'_>,
     rollout: &ActiveRollout,
     step: &Step,
@@ -82,7 +82,7 @@ pub(crate) fn run(
 
 /// Call this if the current step cannot run. Stops the timer of a pause whose weight is not
 /// delivered.
-pub(crate) fn hold(agent: &AgentContext<'_>, rollout: &ActiveRollout, progress: &StepProgress, record: &mut PodRecord) {
+pub fn hold(agent: &AgentContext<'_>, rollout: &ActiveRollout, progress: &StepProgress, record: &mut PodRecord) {
     let step = rollout.steps.get(progress.steps_done).and_then(Step::read);
     if matches!(step, Some(Step::Pause(Pause::For(_)))) && !pause::is_delivered(agent, rollout, record) {
         record.timers.pause_stopped.stop(agent.now);

@@ -23,7 +23,7 @@ use crate::text::counted;
 use crate::workload::AgentSide;
 
 /// Checks the candidate's pods. Done when at least `needed` pods are available.
-pub(crate) fn check(
+pub fn check(
     agent: &AgentContext<'_>,
     rollout: &ActiveRollout,
     needed: u32,
@@ -108,7 +108,7 @@ pub(crate) fn check(
 }
 
 /// No step ends and nothing is promoted while the candidate is unstable.
-pub(crate) fn hold_if_unstable(agent: &AgentContext<'_>, record: &PodRecord, outcome: StepOutcome) -> StepOutcome {
+pub fn hold_if_unstable(agent: &AgentContext<'_>, record: &PodRecord, outcome: StepOutcome) -> StepOutcome {
     let Some(instability) = &record.failures.candidate.instability else { return outcome };
     let needed = instability.calm_needed(AgentSide::Candidate, agent.progress_deadline());
     let of_stable = if record.failures.stable.instability.is_some() { "; pods of stable have failed too" } else { "" };

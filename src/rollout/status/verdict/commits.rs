@@ -15,7 +15,7 @@ const WITHDRAWN: &str = "rolled back before its verdict, by your tool or by a re
 impl ReleaseDetails {
     /// The verdict on one of its commits. `None`: an earlier release has written the status, and
     /// the commit has the verdict of the condition `Released`.
-    pub(crate) fn verdict_on(&self, commit: &CommitDetails) -> Option<ReleaseVerdict> {
+    pub fn verdict_on(&self, commit: &CommitDetails) -> Option<ReleaseVerdict> {
         let refusal = self.refusal.as_ref().map(|why| ReleaseVerdict::new(VerdictCause::ManifestRefused, why));
         match &commit.progress {
             CommitProgress::Deployed => self.verdict.clone(),

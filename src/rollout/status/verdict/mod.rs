@@ -12,7 +12,7 @@
 
 mod commits;
 pub(super) mod findings;
-pub(crate) mod released;
+pub mod released;
 
 use serde::{Deserialize, Serialize};
 
@@ -21,7 +21,7 @@ use crate::api::conditions::Reason;
 
 /// What has been found out about a release. An earlier cause overrules a later one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) enum VerdictCause {
+pub enum VerdictCause {
     // 1. The spec may lack the release, so nothing below is known.
     /// The release had failed before Serin stopped applying the manifest, or users get no answer.
     FailedEarlier,
@@ -103,7 +103,7 @@ pub(crate) enum VerdictCause {
 
 /// What a verdict means for somebody who waits for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum VerdictState {
+pub enum VerdictState {
     Pending,
     /// It has failed. If the tool rolled back now, git would keep the failed version.
     Reverting,
@@ -118,7 +118,7 @@ pub(crate) enum VerdictState {
 }
 
 impl VerdictCause {
-    pub(crate) fn state(self) -> VerdictState {
+    pub fn state(self) -> VerdictState {
         match self {
             Self::NotObserved
             | Self::Interrupted
@@ -155,7 +155,7 @@ impl VerdictCause {
 
     /// Whether the condition `Released` shows it. The health checks of other tools read that, and
     /// must not fail a release that serves.
-    pub(crate) fn is_in_condition(self) -> bool {
+    pub fn is_in_condition(self) -> bool {
         !matches!(self, Self::AtRisk | Self::Scaling)
     }
 
@@ -175,7 +175,7 @@ impl VerdictCause {
 
 impl VerdictState {
     /// Whether the release will not go live unless somebody acts.
-    pub(crate) fn is_failure(self) -> bool {
+    pub fn is_failure(self) -> bool {
         matches!(self, Self::Failed | Self::NeedsPerson | Self::NotApplied)
     }
 }
@@ -201,20 +201,20 @@ impl ReleaseFinding {
 
 /// `status.details.release.verdict` of an AgentRuntime.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ReleaseVerdict {
-    pub(crate) state: VerdictState,
-    pub(crate) cause: VerdictCause,
-    pub(crate) message: String,
+pub struct ReleaseVerdict {
+    pub state: VerdictState,
+    pub cause: VerdictCause,
+    pub message: String,
     /// What a person can do about it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) next: Vec<String>,
+    pub next: Vec<String>,
     /// The problems that do not keep it from being live.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) warnings: Vec<String>,
+    pub warnings: Vec<String>,
 }
 
 impl ReleaseVerdict {
-    pub(crate) fn new(cause: VerdictCause, message: impl Into<String>) -> Self {
+    pub fn new(cause: VerdictCause, message: impl Into<String>) -> Self {
         Self { state: cause.state(), cause, message: message.into(), next: Vec::new(), warnings: Vec::new() }
     }
 
@@ -227,7 +227,7 @@ impl ReleaseVerdict {
     }
 
     /// The message, and then the next actions.
-    pub(crate) fn text(&self) -> String {
+    pub fn text(&self) -> String {
         let parts = [&self.message].into_iter().chain(&self.next);
         Vec::from_iter(parts.map(String::as_str)).join("; ")
     }

@@ -12,10 +12,10 @@ use crate::rollout::status::details::{ReleaseDetails, RevertState, StatusDetails
 const KIND: ConditionType = ConditionType::Released;
 
 /// The message while a change settles. The 0.5.0 CLI checks for this text.
-pub(crate) const JUST_CHANGED: &str = "the Deployment or its ConfigMaps have just changed";
+pub const JUST_CHANGED: &str = "the Deployment or its ConfigMaps have just changed";
 
 /// The same for any kind of workload.
-pub(crate) const WORKLOAD_JUST_CHANGED: &str = "the workload or its ConfigMaps have just changed";
+pub const WORKLOAD_JUST_CHANGED: &str = "the workload or its ConfigMaps have just changed";
 
 /// Both are `None` if no other tool deploys the agent.
 #[derive(Default)]

@@ -29,13 +29,13 @@ const TEXT_FILES: [&str; 6] = [".md", ".txt", ".prompt", ".j2", ".jinja", ".jinj
 const SETTINGS_FILES: [&str; 9] = [".env", ".yaml", ".yml", ".json", ".toml", ".ini", ".conf", ".properties", ".py"];
 
 /// A ConfigMap of the pods that has other content in the candidate.
-pub(crate) struct EditedConfigMap {
-    pub(crate) before: ContentItem,
-    pub(crate) after: ContentItem,
+pub struct EditedConfigMap {
+    pub before: ContentItem,
+    pub after: ContentItem,
 }
 
 impl EditedConfigMap {
-    pub(crate) fn all_of(start: &RolloutStart, namespace: &str) -> Vec<Self> {
+    pub fn all_of(start: &RolloutStart, namespace: &str) -> Vec<Self> {
         let [(stable, _), (candidate, _)] = start.versions();
         if candidate.get(PACK).is_some() {
             // Its prompts are in its PromptPack.
@@ -49,19 +49,19 @@ impl EditedConfigMap {
             .collect()
     }
 
-    pub(crate) fn name(&self) -> &str {
+    pub fn name(&self) -> &str {
         without_hash(&self.after.name)
     }
 }
 
 impl VersionChange {
     /// Adds the prompts that differ between two manifests of a ConfigMap.
-    pub(crate) fn add_config_map(&mut self, before: &Object, after: &Object) {
+    pub fn add_config_map(&mut self, before: &Object, after: &Object) {
         self.add(&in_config_map(&before.clone().into_value()), &in_config_map(&after.clone().into_value()));
     }
 
     /// Adds the prompts that a `commit` changes in the files behind the `edited` ConfigMaps.
-    pub(crate) fn add_commit(&mut self, commit: &PathCommit, edited: &[EditedConfigMap]) {
+    pub fn add_commit(&mut self, commit: &PathCommit, edited: &[EditedConfigMap]) {
         let names = Vec::from_iter(edited.iter().map(EditedConfigMap::name));
         for (file, FileChange { before, after }) in commit.files.iter().flatten() {
             if !before.iter().chain(after).any(|text| is_encrypted(text)) {

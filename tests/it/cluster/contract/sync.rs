@@ -4,9 +4,12 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use serde_json::json;
-use serin::apply::{Prune, SourceViews, owned_fields, plan_sync};
+use serin::apply::ownership::SourceViews;
+use serin::apply::plan::plan_sync;
+use serin::apply::{Prune, owned_fields};
 use serin::ids::SourceName;
 use serin::object::{Apply, FieldManager, Kind, Object, Part};
+use serin::rollout::routing::owned_fields::RoutedFields;
 
 use super::objects::{agent, all_kinds, config, full_deployment, is_complete, object};
 use super::{Fixture, apply_status, create, until};
@@ -91,7 +94,15 @@ pub(super) async fn planned(fixture: &dyn Fixture, object: &Object) -> Option<Ap
     let live = fixture.cluster().get(&key).await.unwrap();
     let desired = [(&key, Arc::new(object.clone()))];
     let (source, source_views) = (SourceName::new("main"), SourceViews::default());
-    let plan = plan_sync(desired, &imbl::OrdSet::new(), Prune::Allowed, live.as_slice(), &[], &source, &source_views);
+    let plan = plan_sync(
+        desired,
+        &imbl::OrdSet::new(),
+        Prune::Allowed,
+        live.as_slice(),
+        &[] as &[RoutedFields],
+        &source,
+        &source_views,
+    );
     plan.applies.into_iter().next()
 }
 
