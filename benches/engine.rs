@@ -19,7 +19,7 @@ use serde_json::{Map, Value, json};
 use serin::cluster::simulated::managed_fields;
 use serin::object::{Apply, Kind, Object, ObjectKey, Part};
 use serin::rollout::facts::Fact;
-use serin::rollout::{AgentOrigin, World, Write, evaluate};
+use serin::rollout::{AgentOrigin, RolloutState, World, Write, evaluate};
 use serin::workload::WorkloadSettings;
 
 /// More passes than a rollout needs.
@@ -148,6 +148,8 @@ impl Model {
         let mut applied = Vec::new();
         let mut has_ended = false;
         for _ in 0..MAX_PASSES {
+            let recorded = self.world.agent_rollout();
+            self.world.state = RolloutState::read(&self.world.agent, recorded).expect("a valid state");
             if self.keeps {
                 self.seen.push((self.world.clone(), self.now));
             }

@@ -233,6 +233,7 @@ pub mod decision;
 pub mod render;
 pub mod blame;
 pub mod rollout;
+pub mod stored;
 pub mod follow;
 pub mod git_host;
 pub mod notification;

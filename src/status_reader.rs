@@ -9,13 +9,14 @@ use crate::git::{Repository, RepositoryError, Snapshot};
 use crate::ids::{BlobId, CommitSha, SourceName, TreePath};
 use crate::report::ClusterRecord;
 use crate::report::applied::SourceRecord;
-use crate::status_branch::{CLUSTER, DEFAULT_PREFIX, SOURCES, parse};
+use crate::status_branch::{CLUSTER, DEFAULT_PREFIX, SOURCES};
+use crate::stored::{FormatError, read_document};
 
 /// Serin writes no larger files, but anybody with access to the branch can. They are not read.
 pub const MAX_FILE_BYTES: u64 = 4 << 20;
 
 /// A document, or why its file is invalid. A later version of Serin may have written it.
-pub type StatusDocument<T> = Result<T, String>;
+pub type StatusDocument<T> = Result<T, FormatError>;
 
 /// The documents with these ids, in the same order.
 pub async fn read_blobs<T: DeserializeOwned>(
@@ -80,5 +81,5 @@ pub async fn read_sources(
 
 /// `contents` are `None` if the file is too large.
 fn parse_file<T: DeserializeOwned>(contents: Option<&[u8]>) -> StatusDocument<T> {
-    parse(contents.ok_or("file too large")?).map_err(|error| error.to_string())
+    read_document(contents.ok_or_else(|| FormatError::Invalid("file too large".to_owned()))?)
 }

@@ -31,9 +31,7 @@ pub enum RollbackReason {
     Declined,
     /// A person ran `serin abort`, or opened a pull request that aborts it.
     Aborted,
-    /// A reason that only a later version of Serin knows. After a downgrade, its candidates must
-    /// stay rejected.
-    #[serde(other)]
+    /// The stored data does not name the reason.
     Unknown,
 }
 

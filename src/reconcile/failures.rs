@@ -18,9 +18,9 @@ use crate::reconcile::leader::Leading;
 use crate::reconcile::sources::Source;
 use crate::reconcile::{Controller, PassError, Task};
 use crate::report::status::AgentStatus;
-use crate::rollout::state::recorded::recorded_state;
 use crate::rollout::status::report::RolloutReport;
 use crate::rollout::{PATIENCE, with_failure};
+use crate::stored::recorded_state;
 use crate::text::{has_same_words, one_line, shorten};
 
 /// How many characters of an error are shown.
@@ -101,8 +101,9 @@ impl Controller {
         let Some(object) = self.failing_status(&live) else { return Ok(()) };
         // Without its state, the status of an agent must not replace the one on the branch.
         let recorded = self.get(&ObjectKey::agent_rollout(agent)).await.ok().flatten();
-        let of_state =
-            || Some(RolloutReport::new(recorded_state(&live, recorded.as_deref())?, [None; 2], None, String::new()));
+        let of_state = || {
+            Some(RolloutReport::new(recorded_state(&live, recorded.as_deref()).ok()??, [None; 2], None, String::new()))
+        };
         if let Some(report) = self.status.cache.report(agent).or_else(of_state) {
             let mut failing = Object::clone(&live);
             failing.set(&["status", "conditions"], object.at("/status/conditions").cloned());

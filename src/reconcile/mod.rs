@@ -63,7 +63,7 @@ use crate::clock::Clock;
 use crate::cluster::{Cluster, ClusterError, ClusterReader, if_served};
 use crate::git::RepositoryError;
 use crate::git_host::{HostError, HostFault};
-use crate::ids::{AgentKey, BranchName, ClusterName, SourceName};
+use crate::ids::{AgentKey, BranchName, ClusterName, SourceName, TreePath};
 use crate::manifest::Namespaces;
 use crate::measure::source::MetricSource;
 use crate::notification::DeliveryError;
@@ -72,6 +72,7 @@ use crate::reconcile::memory::StatusMemory;
 use crate::reconcile::memory::copies::CopyUsers;
 use crate::reconcile::memory::reference_index::ReferenceIndex;
 use crate::rollout::input::freeze::Freeze;
+use crate::stored::{FormatError, UnreadableState};
 use crate::telemetry::{Metrics, event};
 use crate::workload::WorkloadSettings;
 
@@ -185,6 +186,10 @@ pub enum PassError {
     /// A notification was not delivered.
     #[error(transparent)]
     Delivery(#[from] DeliveryError),
+    #[error(transparent)]
+    State(#[from] UnreadableState),
+    #[error("cannot read {path} on the status branch: {why}; {}", why.advice("revert its last change, or delete the file"))]
+    StatusFile { path: TreePath, why: FormatError },
     /// The git server rejects a push.
     #[error("push to {branch} rejected: {why}")]
     Refused {
@@ -209,6 +214,7 @@ impl PassError {
             Self::Repository(error) => error.kind(),
             Self::Host(HostError { fault: HostFault::Limited(_), .. }) => "too_many_requests",
             Self::Host(_) | Self::Delivery(_) => "unavailable",
+            Self::State(_) | Self::StatusFile { .. } => "invalid",
             Self::Refused { .. } => "refused",
             Self::Pushing(_) => "pushing",
             Self::NotLeading(_) => "not_leading",

@@ -2,7 +2,6 @@
 
 use serde_json::Value;
 
-use super::old::revert_state;
 use super::status::AgentCondition;
 use super::wait::{ChangeResult, WaitContext};
 use crate::api::Version;
@@ -244,10 +243,10 @@ pub(super) fn history_result(history: &RolloutHistory, status: &AgentStatus) -> 
 /// Waits for the revert of a failed edit, or says that git still has the edit.
 pub(super) fn with_state_of_revert(result: ChangeResult, status: &AgentStatus) -> ChangeResult {
     let has_edit = status.has_reason(Reason::NotPromoted);
-    let revert = if has_edit { revert_state(&status.details, &status.message) } else { RevertState::NotNeeded };
+    let revert = if has_edit { status.details.revert.as_ref() } else { None };
     match (result, revert) {
-        (ChangeResult::Failed(_), RevertState::InProgress { message }) => ChangeResult::Pending(message),
-        (ChangeResult::Failed(why), RevertState::Blocked { message, .. }) => {
+        (ChangeResult::Failed(_), Some(RevertState::InProgress { message })) => ChangeResult::Pending(message.clone()),
+        (ChangeResult::Failed(why), Some(RevertState::Blocked { message, .. })) => {
             ChangeResult::Failed(format!("{why}; {message}"))
         }
         (result, _) => result,
@@ -356,7 +355,6 @@ fn keeps(before: &Value, after: &Value, now: &Value) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ids::CommitSha;
     use crate::rollout::status::revert::REVERTING;
 
     #[test]
@@ -367,7 +365,7 @@ mod tests {
                 {"type": "PodsReady", "status": "False", "reason": reason},
                 {"type": "Reconciling", "status": "True", "reason": "Progressing"},
             ]);
-            let agent = "version: 1, agent: {namespace: shop, name: bot}, phase: idle, message: ''";
+            let agent = "version: 2, agent: {namespace: shop, name: bot}, phase: idle, message: ''";
             let status: AgentStatus =
                 serde_saphyr::from_str(&format!("{{{agent}, conditions: {conditions}}}")).unwrap();
             result_of_agent(&Object::bare(&ObjectKey::agent(&status.agent)), &status, &ChangedParts::default())
@@ -380,7 +378,7 @@ mod tests {
     fn the_fields_of_a_revert_count_whatever_its_message_says() {
         let status = |revert: &str| -> AgentStatus {
             let synced = "{type: Synced, status: 'False', reason: NotPromoted}";
-            let agent = "version: 1, agent: {namespace: shop, name: bot}, phase: idle";
+            let agent = "version: 2, agent: {namespace: shop, name: bot}, phase: idle";
             let message = format!("message: 'git still has aaa; {REVERTING}'");
             serde_saphyr::from_str(&format!(
                 "{{{agent}, conditions: [{synced}], {message}, details: {{revert: {revert}}}}}"
@@ -392,26 +390,12 @@ mod tests {
         let in_progress = status("{state: InProgress, message: soon}");
         assert_eq!(with_state_of_revert(failed(), &in_progress), ChangeResult::Pending("soon".to_owned()));
         let blocked = status("{state: Blocked, message: stuck, commits: [bbb]}");
-        assert_eq!(["aaa", "bbb"].map(|commit| blocked.suspects(&CommitSha::new(commit))), [false, true]);
-    }
-
-    #[test]
-    fn a_failed_edit_has_its_result_when_the_revert_has_succeeded_or_failed() {
-        let result = |message: &str| {
-            let synced = "{type: Synced, status: 'False', reason: NotPromoted, message: ''}";
-            let agent = "version: 1, agent: {namespace: shop, name: bot}, phase: idle";
-            let status = format!("{{{agent}, conditions: [{synced}], message: 'auto-rollback; {message}'}}");
-            with_state_of_revert(ChangeResult::Failed("bad".to_owned()), &serde_saphyr::from_str(&status).unwrap())
-        };
-        let (reverting, blocked) = (format!("git still has v2; {REVERTING}"), "the rollback is not in git: why");
-        assert_eq!(result(&reverting), ChangeResult::Pending(reverting));
-        assert_eq!(result(blocked), ChangeResult::Failed(format!("bad; {blocked}")));
-        assert_eq!(result("step 1"), ChangeResult::Failed("bad".to_owned()));
+        assert_eq!(with_state_of_revert(failed(), &blocked), ChangeResult::Failed("bad; stuck".to_owned()));
     }
 
     #[test]
     fn a_rollback_in_the_history_counts_once_the_status_has_it() {
-        let status = "{version: 1, agent: {namespace: shop, name: bot}, phase: stepping, message: step 3, rollout: {id: r-1, \
+        let status = "{version: 2, agent: {namespace: shop, name: bot}, phase: stepping, message: step 3, rollout: {id: r-1, \
                       steps: 4, desiredWeight: 25, deliveredWeight: 25, candidateVersion: v2, startedAt: '2026-01-01T00:00:00Z'}}";
         let mut status: AgentStatus = serde_saphyr::from_str(status).unwrap();
         let mut history =
@@ -429,10 +413,10 @@ mod tests {
         after.set(&["metadata", "annotations", RESUME_ANNOTATION], "r-1@2");
         let change = CommittedChange { key: before.key(), before: Some(before), after: Some(after.clone()) };
         let record =
-            serde_json::from_value(serde_json::json!({"version": 1, "path": "", "defaultNamespace": "a"})).unwrap();
+            serde_json::from_value(serde_json::json!({"version": 2, "path": "", "defaultNamespace": "a"})).unwrap();
         let result = |fields: &str| {
             let status =
-                serde_saphyr::from_str(&format!("{{version: 1, agent: {{namespace: shop, name: bot}}, {fields}}}"));
+                serde_saphyr::from_str(&format!("{{version: 2, agent: {{namespace: shop, name: bot}}, {fields}}}"));
             let (manifest, status) = (Some(after.clone()), Some(status.unwrap()));
             change.result(&LaterState { record: &record, manifest, is_hidden: false, status, rollouts: Vec::new() })
         };

@@ -29,7 +29,7 @@ impl AgentStatus {
 
     /// The verdict on the live release. `None`: the agent follows no workload, or see `old`.
     pub fn verdict(&self) -> Option<&ReleaseVerdict> {
-        self.details.release.as_ref()?.verdict.as_ref()
+        Some(&self.details.release.as_ref()?.verdict)
     }
 
     /// Whether the message says why a deletion waits. Serin then removes `RolloutActive`.
@@ -54,6 +54,16 @@ impl AgentStatus {
         released.filter(|condition| known(&condition.reason) == Some(Reason::Progressing))
     }
 
+    /// Whether a release has just arrived, so that the status still describes the previous one.
+    pub fn is_settling(&self) -> bool {
+        self.pending_release().is_some() && self.details.release.as_ref().is_some_and(|release| release.is_settling)
+    }
+
+    /// Whether unsuspending may overwrite a manual change.
+    pub fn may_overwrite_changes(&self) -> bool {
+        self.details.manual_changes != Some(0)
+    }
+
     /// Whether the running release has failed, or cannot be tested.
     pub(super) fn has_release_problem(&self) -> bool {
         self.problems().any(|problem| matches!(known(&problem.reason), Some(Reason::ReleaseFailed | Reason::NotTested)))
@@ -65,8 +75,7 @@ impl AgentStatus {
 
     /// Whether the candidate has failed, and is kept because stable is broken.
     pub fn keeps_failed_candidate(&self) -> bool {
-        self.verdict()
-            .map_or_else(|| self.seems_to_keep_candidate(), |verdict| verdict.cause == VerdictCause::FailureKept)
+        self.verdict().is_some_and(|verdict| verdict.cause == VerdictCause::FailureKept)
     }
 
     /// The conditions that say that something is wrong.

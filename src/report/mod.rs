@@ -13,7 +13,6 @@
 //! | What does the first line of the web page say? | `outlook` |
 //! | Why was the last version rejected, and which command helps? | `rejection` |
 //! | What does a rollout change? | `change` |
-//! | What still works as in earlier formats? | `deprecated`, `old` |
 
 pub mod abort_notes;
 pub mod applied;
@@ -22,11 +21,9 @@ mod cluster;
 pub mod commit_page;
 pub mod commit_result;
 pub mod release_result;
-pub mod deprecated;
 mod health;
 pub mod history;
 mod next;
-pub mod old;
 pub mod outlook;
 mod pods;
 pub mod preset;
@@ -41,6 +38,8 @@ pub mod view;
 pub mod wait;
 
 use serde::{Deserialize, Serialize};
+
+use crate::rollout::state::format::FORMAT_VERSION;
 
 pub use cluster::{ClusterRecord, DecidedDirectory, rival_clusters};
 pub use history::{HistoryEvent, PromotionRevert, RolloutOutcome, StepHistory};
@@ -57,24 +56,22 @@ pub use crate::api::conditions::AgentHealth;
 pub use history::RolloutHistory;
 pub use status::AgentStatus;
 
-/// The field `version` of a file on the status branch: always 1.
-///
-/// Within a version, fields are only added, and a reader ignores unknown fields. A file with a
-/// later version is an error.
+/// The field `version` of a document. It is always the current [`FORMAT_VERSION`], because
+/// [`stored`](crate::stored) migrates a document before it is read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(try_from = "u32", into = "u32")]
+#[serde(try_from = "u64", into = "u64")]
 pub struct FormatVersion;
 
-impl From<FormatVersion> for u32 {
+impl From<FormatVersion> for u64 {
     fn from(FormatVersion: FormatVersion) -> Self {
-        1
+        FORMAT_VERSION
     }
 }
 
-impl TryFrom<u32> for FormatVersion {
-    type Error = String;
+impl TryFrom<u64> for FormatVersion {
+    type Error = &'static str;
 
-    fn try_from(version: u32) -> Result<Self, String> {
-        if version == 1 { Ok(Self) } else { Err(format!("unsupported version {version}: must be 1")) }
+    fn try_from(version: u64) -> Result<Self, Self::Error> {
+        if version == FORMAT_VERSION { Ok(Self) } else { Err("not the current format") }
     }
 }

@@ -1,7 +1,6 @@
 //! Finds the verdict on one release of a followed Deployment, for `serin wait --in-cluster`.
 
 use super::health::known;
-use super::old::verdict_of_conditions;
 use super::status::AgentCondition;
 use super::wait::{ChangeResult, WaitContext};
 use crate::api::conditions::{ConditionType, Reason};
@@ -94,17 +93,14 @@ impl ReleaseWait {
         if commit.progress == CommitProgress::Deployed {
             return None;
         }
-        let verdict = release.verdict_on(commit)?;
+        let verdict = release.verdict_on(commit);
         // The tool may just have deployed the commit again.
         let is_outdated = release.is_settling || now.is_some_and(|now| now.to_string() != release.id);
         let is_newest = release.commits.first() == Some(commit) || release.other_commits.first() == Some(commit);
         if verdict.state.is_failure() && is_outdated && is_newest {
             return Some(ReleaseVerdict::new(VerdictCause::NotObserved, UNOBSERVED));
         }
-        // Earlier releases of Serin do not say that the manifest is refused.
-        let live =
-            now.filter(|_| verdict.state == VerdictState::WasLive).map(|now| live_verdict(agent, Some(release), now));
-        live.filter(|live| live.cause == VerdictCause::ManifestRefused).or(Some(verdict))
+        Some(verdict)
     }
 
     fn result_of(&mut self, verdict: &ReleaseVerdict, agent: &Object) -> ChangeResult {
@@ -131,10 +127,26 @@ impl ReleaseWait {
 
 /// The verdict on the release that the workload has `now`. The status may be about another.
 fn live_verdict(agent: &Object, release: Option<&ReleaseDetails>, now: &ReleaseId) -> ReleaseVerdict {
-    match release.and_then(|release| Some((&release.id, release.verdict.as_ref()?))) {
-        Some((id, verdict)) if *id == now.to_string() => verdict.clone(),
-        Some(_) => ReleaseVerdict::new(VerdictCause::NotObserved, UNOBSERVED),
-        None => verdict_of_conditions(agent, now),
+    if let Some(release) = release {
+        let is_current = release.id == now.to_string();
+        return if is_current {
+            release.verdict.clone()
+        } else {
+            ReleaseVerdict::new(VerdictCause::NotObserved, UNOBSERVED)
+        };
+    }
+    // An agent with an invalid spec is not evaluated, so it has no verdict.
+    let is_refusal = |condition: &AgentCondition| {
+        matches!(
+            known(&condition.reason),
+            Some(Reason::ManifestInvalid | Reason::ManifestRefused | Reason::InvalidSpec)
+        )
+    };
+    match AgentCondition::all_of(agent).into_iter().find(is_refusal) {
+        Some(refusal) => {
+            ReleaseVerdict::new(VerdictCause::ManifestRefused, format!("not applied: {}", refusal.message))
+        }
+        None => ReleaseVerdict::new(VerdictCause::NotObserved, "waiting for Serin to observe the agent"),
     }
 }
 
@@ -169,7 +181,7 @@ pub fn last_commit_note(agent: &Object) -> Option<String> {
     let commit = commit.short();
     // The verdict on the live release then names the commit itself.
     let release = StatusDetails::read(agent).release?;
-    let has_failed_check = release.verdict.is_some_and(|verdict| verdict.cause == VerdictCause::CheckFailed);
+    let has_failed_check = release.verdict.cause == VerdictCause::CheckFailed;
     // Its release has had another commit too, and a later one has followed.
     let is_outdated = release.other_commits.iter().skip(1).any(|other| other.progress == *progress);
     match progress {

@@ -9,6 +9,7 @@ use crate::report::FormatVersion;
 use crate::report::status::AgentStatus;
 use crate::report::times::absolute;
 use crate::rollout::input::freeze::ActiveFreeze;
+use crate::stored::read_document;
 
 /// How many manifests of a source a warning names.
 const MAX_NAMED: usize = 3;
@@ -161,7 +162,7 @@ impl SourcesStatus {
 
     /// Reads the document. `None`: a later version of Serin wrote it, or another program.
     pub fn from_yaml(yaml: &str) -> Option<Self> {
-        serde_saphyr::from_str(yaml).ok()
+        read_document(yaml.as_bytes()).ok()
     }
 
     /// Whether this Serin applies manifests to a namespace.

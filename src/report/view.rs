@@ -20,16 +20,18 @@ use crate::report::history::{MetricHistory, RolloutHistory, add_measurements};
 use crate::report::next::{NextEvent, end_of_pause, next_event};
 use crate::report::pods::{AgentPods, PodCounts, UnreadyPod, unready_pods};
 use crate::report::status::AgentStatus;
-use crate::report::{AgentHealth, LastOutcome, RolloutOutcome, RolloutStatus, old, statements};
+use crate::report::{AgentHealth, LastOutcome, RolloutOutcome, RolloutStatus, statements};
 use crate::rollout::state::active::{ActiveRollout, Phase};
 use crate::rollout::state::background::BackgroundProgress;
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::release_check::ReadyPods;
+use crate::rollout::status::details::with_details;
 use crate::rollout::status::report::RolloutReport;
 use crate::rollout::status::waits_for::WaitsFor;
 use crate::rollout::{
     Deployment, PhaseName, RoutedAgent, RouterKind, SeenRoutes, hides_candidate, own_deployments, reaching_users,
 };
+use crate::stored::UnreadableState;
 
 /// The status of one agent. Scripts read it with `-o json`.
 ///
@@ -111,6 +113,11 @@ pub struct StepView {
 }
 
 impl StepView {
+    /// The status branch has a step only as text.
+    pub fn is_analysis(&self) -> bool {
+        self.what.starts_with("analysis ")
+    }
+
     /// The number of the step at which a rollout was rolled back. The steps after it did not start.
     pub fn stopped(steps: &[Self], outcome: Option<RolloutOutcome>) -> Option<usize> {
         let first = steps.iter().find(|step| step.state == StepState::Skipped);
@@ -150,7 +157,11 @@ impl AgentView {
     pub fn of_cluster(agent: &Object, objects: &[Arc<Object>], now: Timestamp) -> Self {
         let key = agent.agent_key();
         let recorded = objects.iter().find(|object| object.is_named_by(&ObjectKey::agent_rollout(&key)));
-        let state = RolloutState::read(agent, recorded.map(AsRef::as_ref));
+        let agent = &*with_details(agent, recorded.map(AsRef::as_ref));
+        let state = match RolloutState::read(agent, recorded.map(AsRef::as_ref)) {
+            Ok(state) => state,
+            Err(error) => return Self::of_stopped(agent, objects, &error),
+        };
         let deployments = own_deployments(agent, objects);
         let deployments @ [stable, candidate] = deployments.each_ref().map(Option::as_ref);
         let metrics = measurements(&state);
@@ -189,8 +200,18 @@ impl AgentView {
 
     /// The status as the status branch has it.
     pub fn of_branch(status: &AgentStatus) -> Self {
-        let waits_for = status.waits_for.clone().or_else(|| old::waits_for(status));
-        Self::of(AgentStatus { waits_for, ..status.clone() })
+        Self::of(status.clone())
+    }
+
+    /// An agent whose state cannot be read. Only its pods are known.
+    fn of_stopped(agent: &Object, objects: &[Arc<Object>], error: &UnreadableState) -> Self {
+        let [stable, candidate] = own_deployments(agent, objects);
+        let report = RolloutReport::new(RolloutState::default(), [None; 2], None, String::new());
+        let status = AgentStatus { message: error.to_string(), ..AgentStatus::new(agent, &report) };
+        let mut view = Self::of(status);
+        view.add_deployments(stable.as_ref(), candidate.as_ref());
+        view.health = AgentHealth::Degraded;
+        view
     }
 
     fn of(status: AgentStatus) -> Self {

@@ -180,6 +180,7 @@ fn without_suspension(world: &World) -> World {
         }
     }
     agent.remove_annotation(SUSPEND_ANNOTATION);
+    world.state.leave_in_place_with(agent);
     World { agent: preset::resolved(world.agent), ..world }
 }
 
@@ -222,7 +223,7 @@ fn invalid_spec(world: &World, errors: &[FieldError], now: Timestamp) -> Evaluat
 
 /// The report on an agent whose rollout is not evaluated.
 fn report_at_rest(world: &World, message: String) -> RolloutReport {
-    let state = world.recorded_state();
+    let state = world.state.clone();
     let deployments = own_deployments(&world.agent, &world.live);
     let routes =
         SeenRoutes::read(RoutedAgent { object: &world.agent, state: &state, spec: None }, world.objects()).routes;

@@ -67,6 +67,11 @@ impl Plan {
         self.0.insert(end, write);
     }
 
+    /// The write that records the state, if there is one.
+    pub fn record_mut(&mut self) -> Option<&mut Write> {
+        self.0.iter_mut().find(|planned| planned.stage == Stage::Record).map(|planned| &mut planned.write)
+    }
+
     /// The writes in order.
     pub fn writes(&self) -> &[PlannedWrite] {
         &self.0

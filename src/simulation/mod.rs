@@ -201,7 +201,7 @@ impl Simulation {
         let steps = AgentRuntime::read(&applied).ok().and_then(|spec| spec.rollout).map(|rollout| rollout.steps);
         let recorded = self.cluster.live(&ObjectKey::agent_rollout(agent));
         let live = self.cluster.live(&ObjectKey::agent(agent));
-        let rollout = live.and_then(|live| RolloutState::read(&live, recorded.as_deref()).active);
+        let rollout = live.and_then(|live| RolloutState::read(&live, recorded.as_deref()).ok()?.active);
         let paused = rollout.zip(steps).and_then(|(rollout, steps)| {
             let done = rollout.steps_done()?;
             let is_held = matches!(&rollout.phase, Phase::Stepping(progress) if progress.is_held());

@@ -222,7 +222,7 @@ pub(super) fn is_candidate_hidden(cluster: &SimulatedCluster, agent: &AgentKey) 
 pub(super) fn routed_weight(cluster: &SimulatedCluster, agent: &AgentKey) -> Option<Weight> {
     let live = cluster.live(&ObjectKey::agent(agent))?;
     let recorded = cluster.live(&ObjectKey::agent_rollout(agent));
-    let state = RolloutState::read(&live, recorded.as_deref());
+    let state = RolloutState::read(&live, recorded.as_deref()).ok()?;
     let spec = AgentRuntime::read(&live).ok();
     let own = RouterKind::of_routes().map(|kind| ObjectKey::new(kind, &agent.namespace, routes(&agent.name)));
     let keys = ROUTERS.iter().flat_map(|router| router.references(&live, &state)).chain(own);

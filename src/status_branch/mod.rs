@@ -25,11 +25,12 @@ use serde::de::DeserializeOwned;
 use sha2::{Digest as _, Sha256};
 
 use crate::ids::{AgentKey, ClusterName, RolloutId, SourceName, TreePath};
+use crate::report::ClusterRecord;
 use crate::report::applied::SourceRecord;
 use crate::report::history::RolloutHistory;
 use crate::report::status::AgentStatus;
-use crate::report::{ClusterRecord, deprecated};
-use crate::text::one_line;
+use crate::rollout::state::format::FORMAT_VERSION;
+use crate::stored::{FormatError, read_document};
 
 pub use self::dashboard::DashboardRank;
 pub use self::dashboard::Overview;
@@ -85,23 +86,30 @@ fn to_yaml<T: Serialize>(value: &T) -> String {
     format!("{HEADER}{yaml}")
 }
 
-/// A file of the status branch cannot be read.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct InvalidStatusFile(String);
-
-/// Reads an [`AgentStatus`](crate::report::AgentStatus) or a
-/// [`RolloutHistory`](crate::report::RolloutHistory) from its file.
+/// Migrates the `contents` of a file, so that its format alone is no reason for a commit. Any other
+/// file stays as it is, also an invalid one.
 ///
 /// # Errors
-/// If the file is invalid or has a later version.
-pub fn parse<T: DeserializeOwned>(contents: &[u8]) -> Result<T, InvalidStatusFile> {
-    let invalid = |error: serde_saphyr::Error| InvalidStatusFile(one_line(&error.without_snippet().to_string()));
-    if !contents.starts_with(deprecated::HEADER.as_bytes()) {
-        return serde_saphyr::from_slice(contents).map_err(invalid);
+/// If the file has a newer format, and so must not be overwritten.
+pub fn migrate_file(path: &TreePath, contents: &mut Vec<u8>) -> Result<(), FormatError> {
+    fn rewritten<T: Serialize + DeserializeOwned>(contents: &[u8]) -> Result<String, FormatError> {
+        Ok(to_yaml(&read_document::<T>(contents)?))
     }
-    let document = deprecated::upgrade_document(serde_saphyr::from_slice(contents).map_err(invalid)?);
-    serde_json::from_value(document).map_err(|error| InvalidStatusFile(one_line(&error.to_string())))
+    if path.as_str() == DASHBOARD || contents.starts_with(format!("{HEADER}version: {FORMAT_VERSION}\n").as_bytes()) {
+        return Ok(());
+    }
+    let migrated = match path.as_str() {
+        CLUSTER => rewritten::<ClusterRecord>(contents),
+        other if other.starts_with(SOURCES) => rewritten::<SourceRecord>(contents),
+        _ if is_status_path(path) => rewritten::<AgentStatus>(contents),
+        _ => rewritten::<RolloutHistory>(contents),
+    };
+    match migrated {
+        Ok(text) => *contents = text.into_bytes(),
+        Err(FormatError::Invalid(_)) => {}
+        Err(newer @ FormatError::Newer(_)) => return Err(newer),
+    }
+    Ok(())
 }
 
 /// The SHA-256 of a file on the status branch. Serin keeps digests in memory instead of contents,

@@ -331,7 +331,7 @@ fn the_dashboard_lists_invalid_manifests_of_agents_that_do_not_exist_yet() {
 fn parse_reverses_render() {
     for status in [in_flight(), idle("sales-agent")] {
         let files = render(&cluster(), std::slice::from_ref(&status), &[]);
-        assert_eq!(parse::<AgentStatus>(&files[&status_path(&status.agent)]).unwrap(), status);
+        assert_eq!(read_document::<AgentStatus>(&files[&status_path(&status.agent)]).unwrap(), status);
     }
     let mut open = history();
     open.ended_at = None;
@@ -339,28 +339,34 @@ fn parse_reverses_render() {
     open.events.clear();
     for history in [history(), open] {
         let files = render(&cluster(), &[], std::slice::from_ref(&history));
-        assert_eq!(parse::<RolloutHistory>(&files[&history_path(&history.agent, &history.rollout)]).unwrap(), history);
+        assert_eq!(
+            read_document::<RolloutHistory>(&files[&history_path(&history.agent, &history.rollout)]).unwrap(),
+            history
+        );
     }
 }
 
 #[test]
 fn a_file_with_a_later_version_or_an_invalid_value_is_an_error() {
-    let error = |text: &str| parse::<AgentStatus>(text.as_bytes()).unwrap_err().to_string();
-    let later = error("version: 2\nanything: else\n");
-    assert!(later.contains("unsupported version 2: must be 1"), "{later}");
-    assert!(error("hello").contains("line 1"));
+    let error = |text: &str| read_document::<AgentStatus>(text.as_bytes()).unwrap_err().to_string();
+    let later = error("version: 3\nanything: else\n");
+    assert!(later.contains("format version 3 is newer"), "{later}");
+    assert!(error("hello").contains("missing field `version`") && error("[").contains("line 1"));
     let files = render(&cluster(), &[in_flight()], &[]);
     let status = text(&files, "production/support-agent/status.yaml");
     let heavy = error(&status.replace("desiredWeight: 50", "desiredWeight: 101"));
     assert!(heavy.contains("invalid weight 101: must be between 0 and 100"), "{heavy}");
-    assert_eq!(parse(format!("{status}addedLater: true\n").as_bytes()), Ok(in_flight()));
+    assert_eq!(read_document(format!("{status}addedLater: true\n").as_bytes()), Ok(in_flight()));
 }
 
 #[test]
 fn each_status_that_the_build_c76c927_could_write_is_read() {
     let read = |rest: &str| {
-        let text = format!("{}\nversion: 1\nagent: {{namespace: a, name: b}}\n{rest}", deprecated::HEADER);
-        parse::<AgentStatus>(text.as_bytes())
+        let text = format!(
+            "{}\nversion: 1\nagent: {{namespace: a, name: b}}\n{rest}",
+            "# Written by Serin. It is overwritten;"
+        );
+        read_document::<AgentStatus>(text.as_bytes())
     };
     let ended = read("phase: invalid\nrollout: {startedAt: '2026-01-01T00:00:00Z'}\nwaitingFor: git").unwrap();
     assert_eq!((ended.phase, ended.rollout, ended.message.as_str()), (PhaseName::Idle, None, "git"));

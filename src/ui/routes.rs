@@ -14,7 +14,6 @@ use url::Url;
 
 use crate::ids::{AgentKey, RolloutId};
 use crate::report::change::VersionChange;
-use crate::report::deprecated::WithDeprecatedKeys;
 use crate::ui::guard;
 use crate::ui::page::{AgentPage, ErrorPage, HistoryPage, ListPage, ListQuery, PageFrame, Paging};
 use crate::ui::read::PageReader;
@@ -99,10 +98,7 @@ async fn view(
             let (agents, paging) = query.select(overview);
             return Ok(match format {
                 Format::Html => to_html(&ListPage::new(frame, overview, &query, &agents, paging)),
-                Format::Json => {
-                    let row = |view| WithDeprecatedKeys::in_list(view, Some(frame.now));
-                    to_json_page(&agents.iter().map(|agent| row(&agent.view)).collect::<Vec<_>>(), &paging)
-                }
+                Format::Json => to_json_page(&Vec::from_iter(agents.iter().map(|agent| &agent.view)), &paging),
             });
         }
         ["agents", namespace, name, rest @ ..] => (AgentKey::new(*namespace, *name), rest),
@@ -135,9 +131,7 @@ async fn view(
             let no_rollout = || not_found(format!("Rollout \"{id}\" of {agent} not found. {hint}"));
             Err(details.unread.as_ref().map_or_else(no_rollout, unread))
         }
-        (Format::Json, None, Some(view), _) => {
-            Ok(to_json(&WithChange { view: WithDeprecatedKeys::alone(view), change }))
-        }
+        (Format::Json, None, Some(view), _) => Ok(to_json(&WithChange { view, change })),
         (Format::Json, Some(_), _, Some(view)) => Ok(to_json(&WithChange { view, change })),
         (Format::Html, ..) => Ok(to_html(&AgentPage::new(frame, &agent, id.as_ref(), &details))),
     }

@@ -4,13 +4,15 @@
 //! of its status. `mode_words` has what differs in messages. The shell asks for the
 //! [`tested_workload`](super::tested_workload).
 
+use serde::{Deserialize, Serialize};
+
 use super::WorkloadKind as _;
 use super::in_place::InPlaceWorkload;
 use super::mode_words::{CANARY, IN_PLACE, ModeWords};
 use crate::ids::Weight;
 use crate::object::Object;
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RolloutMode {
     /// Serin runs stable and the candidate, and splits the traffic between them.
     #[default]
@@ -24,7 +26,7 @@ impl RolloutMode {
         Self::from_stored(InPlaceWorkload.is_selected_by(agent.spec()))
     }
 
-    /// Stored data has the mode as the flag `inPlace`.
+    /// Rejections and histories store the mode as the flag `inPlace`.
     pub fn from_stored(in_place: bool) -> Self {
         if in_place { Self::InPlace } else { Self::Canary }
     }

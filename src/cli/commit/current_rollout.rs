@@ -103,7 +103,6 @@ mod tests {
     use super::*;
     use crate::cli::commit::tests::agent;
     use crate::ids::{Digest, RolloutId};
-    use crate::rollout::status::verdict::released::JUST_CHANGED;
 
     const FIRST: &str = "1111111111111111";
     const HOTFIX: &str = "2222222222222222";
@@ -130,22 +129,27 @@ mod tests {
 
     #[test]
     fn the_previous_rollout_is_refused_in_each_stage_of_a_hotfix() {
-        let first = || followed(json!({"digest": FIRST, "commit": "a", "searched": "a"}));
+        let first = || followed(json!({"version": {"digest": FIRST, "commit": "a"}, "changes": {"pushed": "a"}}));
         assert!(with_pending_release(first(), "the version is not promoted yet").check_rollout_of("1.1.0").is_ok());
 
         let pushed = AgentInGit { has_unrecorded_commit: true, ..first() };
         assert!(refusal(&pushed).contains("has not picked up the last commit"));
-        let fetched = followed(json!({"digest": FIRST, "commit": "a", "searched": "b", "applied": "a"}));
+        let fetched =
+            followed(json!({"version": {"digest": FIRST, "commit": "a"}, "changes": {"pushed": "b", "applied": "a"}}));
         assert!(refusal(&fetched).contains("is not deployed yet"));
-        let settling = with_pending_release(first(), &format!("{JUST_CHANGED} (release 1)"));
+        let mut settling = with_pending_release(first(), "");
+        let verdict = json!({"state": "Pending", "cause": "Settling", "message": ""});
+        let release = json!({"id": "1", "message": "", "verdict": verdict, "isSettling": true});
+        settling.status.as_mut().unwrap().details.release = serde_json::from_value(release).unwrap();
         assert!(refusal(&settling).contains("have just changed"));
-        let recorded = followed(json!({"digest": HOTFIX, "commit": "b", "searched": "b", "applied": "b"}));
+        let recorded =
+            followed(json!({"version": {"digest": HOTFIX, "commit": "b"}, "changes": {"pushed": "b", "applied": "b"}}));
         assert!(refusal(&recorded).contains("that of the deployed version has not started"));
     }
 
     #[test]
     fn a_rollout_is_expected_only_while_the_release_has_no_verdict() {
-        let mut idle = followed(json!({"digest": HOTFIX}));
+        let mut idle = followed(json!({"version": {"digest": HOTFIX}}));
         idle.status.as_mut().unwrap().rollout = None;
         assert!(!idle.expects_rollout());
         assert!(with_pending_release(idle, "the version is not promoted yet").expects_rollout());
@@ -154,9 +158,9 @@ mod tests {
     #[test]
     fn a_rollout_is_expected_for_a_commit_whose_release_serin_has_not_seen() {
         for (record, has_unrecorded_commit) in [
-            (json!({"digest": FIRST, "commit": "a", "searched": "a"}), true),
-            (json!({"digest": FIRST, "commit": "a", "searched": "b"}), false),
-            (json!({"digest": FIRST, "commit": "a", "searched": "b", "applied": "a"}), false),
+            (json!({"version": {"digest": FIRST, "commit": "a"}, "changes": {"pushed": "a"}}), true),
+            (json!({"version": {"digest": FIRST, "commit": "a"}, "changes": {"pushed": "b"}}), false),
+            (json!({"version": {"digest": FIRST, "commit": "a"}, "changes": {"pushed": "b", "applied": "a"}}), false),
         ] {
             let mut idle = AgentInGit { has_unrecorded_commit, ..followed(record) };
             idle.status.as_mut().unwrap().rollout = None;
@@ -167,7 +171,9 @@ mod tests {
     #[test]
     fn a_valid_plan_waits_while_a_newer_commit_may_be_arriving() {
         for (last, is_early) in [("a", false), ("b", true)] {
-            let agent = followed(json!({"digest": FIRST, "commit": "a", "appearedAt": "a", "searched": last}));
+            let agent = followed(
+                json!({"version": {"digest": FIRST, "commit": "a", "appearedAt": "a"}, "changes": {"pushed": last}}),
+            );
             assert_eq!(agent.is_early(None), is_early);
         }
     }
@@ -175,10 +181,20 @@ mod tests {
     #[test]
     fn a_newer_commit_is_named_if_the_tool_reports_none() {
         let note = |record| followed(record).newer_commit_note();
-        let newer = note(json!({"digest": FIRST, "commit": "a", "appearedAt": "a", "searched": "b"}));
+        let newer =
+            note(json!({"version": {"digest": FIRST, "commit": "a", "appearedAt": "a"}, "changes": {"pushed": "b"}}));
         assert!(newer.unwrap().starts_with("commit b is newer than this version"));
-        assert_eq!(note(json!({"digest": FIRST, "commit": "b", "appearedAt": "a", "searched": "b"})), None);
-        assert_eq!(note(json!({"digest": FIRST, "commit": "a", "appearedAt": "b", "searched": "b"})), None);
-        assert_eq!(note(json!({"digest": FIRST, "commit": "a", "searched": "b", "applied": "b"})), None);
+        assert_eq!(
+            note(json!({"version": {"digest": FIRST, "commit": "b", "appearedAt": "a"}, "changes": {"pushed": "b"}})),
+            None
+        );
+        assert_eq!(
+            note(json!({"version": {"digest": FIRST, "commit": "a", "appearedAt": "b"}, "changes": {"pushed": "b"}})),
+            None
+        );
+        assert_eq!(
+            note(json!({"version": {"digest": FIRST, "commit": "a"}, "changes": {"pushed": "b", "applied": "b"}})),
+            None
+        );
     }
 }

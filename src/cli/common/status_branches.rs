@@ -9,7 +9,8 @@ use crate::ids::{BranchName, TreePath};
 use crate::report::ClusterRecord;
 use crate::report::applied::SourceRecord;
 use crate::settings::GivenSettings;
-use crate::status_branch::{CLUSTER, DEFAULT_PREFIX, SOURCES, parse};
+use crate::status_branch::{CLUSTER, DEFAULT_PREFIX, SOURCES};
+use crate::stored::read_document;
 
 /// The status branches of a repository, with the records of their clusters. `None`: an earlier
 /// version of Serin wrote the branch, or the cluster does not run any more.
@@ -51,7 +52,7 @@ impl UserClone {
         let now = SystemClock.now();
         let record = |reference: &str| {
             let file = self.file_at(reference, CLUSTER)?;
-            parse::<ClusterRecord>(file.as_bytes()).ok().filter(|record| record.is_active(now))
+            read_document::<ClusterRecord>(file.as_bytes()).ok().filter(|record| record.is_active(now))
         };
         let mut list = self.git(&["for-each-ref", "--format=%(refname)"]);
         let listed = read_git(list.args(patterns.iter().map(|names| self.tracking(names))));
@@ -64,7 +65,8 @@ impl UserClone {
     pub fn source_records(&self, branch: &BranchName) -> BTreeMap<TreePath, SourceRecord> {
         let reference = self.tracking(branch.as_str());
         let files = self.read(&["ls-tree", "--name-only", &reference, SOURCES]).unwrap_or_default();
-        let read = |file: &str| Some((TreePath::new(file), parse(self.file_at(&reference, file)?.as_bytes()).ok()?));
+        let read =
+            |file: &str| Some((TreePath::new(file), read_document(self.file_at(&reference, file)?.as_bytes()).ok()?));
         files.lines().filter_map(read).collect()
     }
 }

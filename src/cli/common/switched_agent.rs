@@ -18,6 +18,7 @@ use crate::ids::AgentKey;
 use crate::object::{Kind, MergePatch, Object, ObjectKey, Part};
 use crate::report::status::AgentStatus;
 use crate::report::view::AgentView;
+use crate::rollout::RolloutState;
 use crate::settings::{Environment, GivenSettings};
 
 /// How long Serin gets to react to an annotation.
@@ -68,7 +69,9 @@ impl SwitchedAgent {
 
     pub async fn status(&self) -> Result<AgentStatus, Failure> {
         let state = self.get(&ObjectKey::agent_rollout(&self.key)).await?;
-        Ok(AgentView::of_cluster(&*self.object().await?, state.as_slice(), SystemClock.now()).status)
+        let agent = self.object().await?;
+        RolloutState::read(&agent, state.as_deref()).map_err(Failure::unavailable)?;
+        Ok(AgentView::of_cluster(&agent, state.as_slice(), SystemClock.now()).status)
     }
 
     /// Whether only the candidate has an available pod. `false` if the user may not read that.

@@ -32,7 +32,8 @@ impl AgentSnapshot {
         let mut row = RolloutRow::new(cluster, &view);
         // All versions of the demo have the same image.
         let recorded = cluster.live(&ObjectKey::agent_rollout(agent));
-        let state = cluster.live(&ObjectKey::agent(agent)).map(|live| RolloutState::read(&live, recorded.as_deref()));
+        let state =
+            cluster.live(&ObjectKey::agent(agent)).and_then(|live| RolloutState::read(&live, recorded.as_deref()).ok());
         let name = |pods: &mut VersionPods, deployment: &str| {
             if let Some(commit) = state.as_ref().and_then(|state| commit_of(cluster, agent, deployment, state)) {
                 pods.version = format!("{:.7}", commit.as_str());

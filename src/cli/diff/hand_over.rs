@@ -12,9 +12,10 @@ use crate::apply::{SyncPlan, tracked_by};
 use crate::cli::diff::entry::{DiffEntry, SyncAction};
 use crate::cli::diff::input::DiffInput;
 use crate::cli::diff::outlook::{ClusterAfterSync, world_after_sync};
-use crate::cluster::{Cluster, ClusterError, ClusterReader};
+use crate::cluster::{Cluster, ClusterReader};
 use crate::object::fields::{Lists, changes, dotted};
 use crate::object::{Apply, CONTROLLER_ANNOTATION, Kind, Object, ObjectKey};
+use crate::reconcile::PassError;
 use crate::reconcile::sync::cluster_manifest;
 use crate::rollout::Write;
 use crate::rollout::engine::evaluate;
@@ -39,7 +40,7 @@ impl HandOvers {
         input: &DiffInput,
         live: &[Arc<Object>],
         now: Timestamp,
-    ) -> Result<Self, ClusterError> {
+    ) -> Result<Self, PassError> {
         let (desired, source, mut found) = (&input.loaded.desired, &input.source.options.name, Self::default());
         let after = ClusterAfterSync::new(cluster, live, &input.loaded, source);
         let find = |key: &ObjectKey| live.iter().find(|object| object.is_named_by(key));

@@ -38,10 +38,11 @@ use crate::cli::diff::report::DiffReport;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::{print_note, print_result};
 use crate::clock::{Clock, SystemClock};
-use crate::cluster::{Cluster, ClusterError};
+use crate::cluster::Cluster;
 use crate::ids::AgentKey;
 use crate::manifest::{Diagnostic, restart_note};
 use crate::object::{Kind, Object, ObjectKey};
+use crate::reconcile::PassError;
 use crate::reconcile::follow::live::{foreign, joined};
 use crate::reconcile::sync::live_reader::of_unused_kinds;
 use crate::reconcile::sync::{UNREADABLE, plan_whole, synced_kinds};
@@ -264,7 +265,7 @@ async fn outlook_of_join(
     before: Option<&Object>,
     key: &ObjectKey,
     input: &DiffInput,
-) -> Result<String, ClusterError> {
+) -> Result<String, PassError> {
     let deployment = foreign(cluster, key).await?;
     Ok(match joined(cluster, agent, None, deployment.as_deref(), &input.source.options.rules).await? {
         Err(why) if before.is_some() => format!("cannot switch yet: {why}"),

@@ -21,6 +21,7 @@ use crate::decision::RollbackReason;
 use crate::decision::by_hand::title;
 use crate::ids::SourceName;
 use crate::object::{Kind, Object, ObjectKey, Part};
+use crate::reconcile::PassError;
 use crate::reconcile::agent::credential_digests::CredentialDigests;
 use crate::reconcile::agent::observe::observe;
 use crate::reconcile::all_of;
@@ -116,7 +117,7 @@ pub(super) async fn outlook(
     agent: &Arc<Object>,
     input: &DiffInput,
     now: Timestamp,
-) -> Result<String, ClusterError> {
+) -> Result<String, PassError> {
     let world = world_after_sync(cluster, agent, input, now).await?;
     Ok(describe(&world, &evaluate(&world, now)))
 }
@@ -127,10 +128,10 @@ pub(super) async fn world_after_sync(
     agent: &Arc<Object>,
     input: &DiffInput,
     now: Timestamp,
-) -> Result<World, ClusterError> {
+) -> Result<World, PassError> {
     let key = agent.agent_key();
     let recorded = all_of(cluster, &[ObjectKey::agent_rollout(&key)].into()).await?;
-    let state = RolloutState::read(agent, recorded.first().map(AsRef::as_ref));
+    let state = RolloutState::read(agent, recorded.first().map(AsRef::as_ref))?;
     let mut ancestors = BTreeSet::new();
     for commit in state.commits() {
         if input.contains(commit).await {
@@ -150,7 +151,8 @@ pub(super) async fn world_after_sync(
         decision: if input.source.options.rules.decides { DecisionProgress::Idle } else { DecisionProgress::Elsewhere },
     });
     let settings = workload_settings(&input.settings).with_accounts(&input.source.options.rules.service_accounts);
-    let mut world = observe(cluster, Arc::clone(agent), origin, Arc::new(settings), |_| false).await?;
+    let mut world =
+        observe(cluster, Arc::clone(agent), origin, Arc::new(settings), RolloutState::default(), |_| false).await?;
     if world.found(Kind::NAMESPACE).next().is_none() && state.routing().is_some_and(is_mesh) {
         // The daemon may read the namespace, and this user may not.
         Arc::make_mut(&mut world.settings).mesh = MeshUse::Always;

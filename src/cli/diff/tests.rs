@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::clock::SimulatedClock;
+use crate::cluster::ClusterError;
 use crate::cluster::ClusterReader as _;
 use crate::cluster::simulated::SimulatedCluster;
 use crate::ids::TreePath;

@@ -295,7 +295,7 @@ pub(super) struct PreviewRun<'a> {
 
 fn active_rollout(simulation: &Simulation, agent: &AgentKey) -> Option<ActiveRollout> {
     let recorded = simulation.cluster.live(&ObjectKey::agent_rollout(agent));
-    RolloutState::read(&*simulation.cluster.live(&ObjectKey::agent(agent))?, recorded.as_deref()).active
+    RolloutState::read(&*simulation.cluster.live(&ObjectKey::agent(agent))?, recorded.as_deref()).ok()?.active
 }
 
 impl<'a> PreviewRun<'a> {

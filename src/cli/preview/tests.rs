@@ -7,7 +7,8 @@ use crate::ids::TreePath;
 use crate::report::status::AgentStatus;
 use crate::settings::SourceOptions;
 use crate::simulation::Simulation;
-use crate::status_branch::{parse, status_path};
+use crate::status_branch::status_path;
+use crate::stored::read_document;
 
 const AGENT: &str = "\
 apiVersion: omnia.altairalabs.ai/v1alpha1
@@ -179,7 +180,7 @@ fn status_after(files: &FileTexts, edited: &FileTexts) -> AgentStatus {
     }
     let tip = simulation.repository.tip(&branch).unwrap();
     let path = status_path(&AgentKey::new("shop", "support"));
-    parse(&simulation.repository.files(&tip)[&path]).unwrap()
+    read_document(&simulation.repository.files(&tip)[&path]).unwrap()
 }
 
 #[test]

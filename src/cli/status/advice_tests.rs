@@ -72,7 +72,7 @@ impl Suggestions {
         // A command reads the pods of stable from git's history, which this test lacks.
         let live = simulation.cluster.live(&ObjectKey::agent(key)).unwrap();
         let recorded = simulation.cluster.live(&ObjectKey::agent_rollout(key));
-        view.status.state = Some(Box::new(RolloutState::read(&live, recorded.as_deref())));
+        view.status.state = Some(Box::new(RolloutState::read(&live, recorded.as_deref()).unwrap()));
         let agent = AgentInGit {
             key: key.clone(),
             content: VersionContent::of(&manifest),

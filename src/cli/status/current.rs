@@ -14,6 +14,7 @@ use crate::object::ObjectKey;
 use crate::report::SourceStatus;
 use crate::report::status::AgentStatus;
 use crate::report::view::AgentView;
+use crate::rollout::RolloutState;
 use crate::settings::{Environment, GivenSettings};
 
 /// An agent in the cluster.
@@ -37,6 +38,7 @@ pub async fn live_agent(
         let live = server.get(&ObjectKey::agent(agent)).await.map_err(cluster_failure)?;
         let state = server.get(&ObjectKey::agent_rollout(agent)).await.map_err(cluster_failure)?;
         let live = live.ok_or_else(|| not_found(agent))?;
+        RolloutState::read(&live, state.as_deref()).map_err(Failure::unavailable)?;
         let serin = SerinStates::read(&server, &Selection::parse(None, Some(&agent.namespace))?).await;
         let status = AgentView::of_cluster(&live, &state.into_iter().collect::<Vec<_>>(), SystemClock.now()).status;
         Ok(AgentInCluster { status, source: serin.source_of(&live).cloned() })

@@ -33,7 +33,6 @@ use crate::cli::status::list::render_list;
 use crate::cli::status::page::{render_page, render_restarts};
 use crate::cli::status::status_branch::StatusBranchReader;
 use crate::clock::{Clock, SystemClock};
-use crate::report::deprecated::WithDeprecatedKeys;
 use crate::report::view;
 use crate::settings::{Environment, GivenSettings, setting_flags};
 use crate::text::render_columns;
@@ -194,13 +193,8 @@ fn render(shown: &Shown, args: &StatusArgs) -> Result<String, Failure> {
         (StatusFormat::Table, Shown::List(views)) => Ok(render_list(views, !args.no_headers, now)),
         (StatusFormat::Name, Shown::Agent(view)) => Ok(render_names(slice::from_ref(view.as_ref()))),
         (StatusFormat::Name, Shown::List(views)) => Ok(render_names(views)),
-        (StatusFormat::Json | StatusFormat::Yaml, Shown::Agent(view)) => {
-            render_data(&WithDeprecatedKeys::alone(view), args.output)
-        }
-        (StatusFormat::Json | StatusFormat::Yaml, Shown::List(views)) => {
-            let rows: Vec<_> = views.iter().map(|view| WithDeprecatedKeys::in_list(view, Some(now))).collect();
-            render_data(&rows, args.output)
-        }
+        (StatusFormat::Json | StatusFormat::Yaml, Shown::Agent(view)) => render_data(view, args.output),
+        (StatusFormat::Json | StatusFormat::Yaml, Shown::List(views)) => render_data(views, args.output),
     }
 }
 

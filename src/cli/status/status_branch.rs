@@ -171,7 +171,7 @@ impl StatusBranchReader {
         self.histories = histories;
         self.unreadable.clear();
         for (agent, document) in agents.into_iter().zip(documents) {
-            let status = document.and_then(|status| match &status.agent {
+            let status = document.map_err(|why| why.to_string()).and_then(|status| match &status.agent {
                 other if *other != agent => Err(format!("expected the status of {agent}, got that of {other}")),
                 _ => Ok(status),
             });
@@ -278,7 +278,7 @@ impl StatusBranchReader {
         for (path, blob) in of_agent.rev().take(MAX_ROLLOUTS) {
             match read_blob(self.repository.files(), blob).await? {
                 Ok(history) => histories.push(history),
-                Err(why) => self.warn(path, &why),
+                Err(why) => self.warn(path, &why.to_string()),
             }
         }
         Ok(histories)
@@ -398,7 +398,7 @@ mod tests {
 
     #[tokio::test]
     async fn an_agent_whose_status_cannot_be_read_is_not_deleted() {
-        let status = |name: &str| format!("{{version: 1, agent: {{namespace: shop, name: {name}}}, phase: idle}}");
+        let status = |name: &str| format!("{{version: 2, agent: {{namespace: shop, name: {name}}}, phase: idle}}");
         let too_large = "#".repeat(usize::try_from(MAX_FILE_BYTES).unwrap() + 1);
         for unreadable in ["", "{", &status("beta").replace('1', "2"), &status("other"), &too_large] {
             let dir = tempfile::tempdir().unwrap();

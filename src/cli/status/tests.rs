@@ -71,18 +71,6 @@ fn condition(kind: &str, status: &str, reason: &str, message: &str) -> serde_jso
 }
 
 #[test]
-fn json_has_the_deprecated_keys_that_only_the_cluster_knows() {
-    let conditions = [condition("ServiceReady", "False", "ServiceFailed", "denied")];
-    let objects = [pausing("paused", json!({"state": "Available"}))];
-    let now = "2026-01-02T00:01:00Z".parse().unwrap();
-    let view = AgentView::of_cluster(&agent("paused", json!({"conditions": conditions})), &objects, now);
-    let alone = json!(WithDeprecatedKeys::alone(&view));
-    assert_eq!(alone["waitingUntil"], "2026-01-02T00:05:00Z");
-    assert_eq!(alone["warnings"], json!(["ServiceFailed: denied"]));
-    assert_eq!(json!(WithDeprecatedKeys::in_list(&view, Some(now)))["ageSeconds"], 86_460);
-}
-
-#[test]
 fn the_table_shows_the_health_of_each_agent_and_the_reason() {
     let ready = condition("Ready", "True", "RuntimeReady", "");
     let agents = [

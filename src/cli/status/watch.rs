@@ -28,7 +28,6 @@ use crate::cluster::api_server::{ApiServer, ApiServerOptions, WatchState, Watche
 use crate::cluster::{ClusterError, ClusterReader as _};
 use crate::manifest::Namespaces;
 use crate::object::Kind;
-use crate::report::deprecated::WithDeprecatedKeys;
 use crate::report::view::AgentView;
 use crate::rollout::RouterKind;
 use crate::settings::{Environment, GivenSettings};
@@ -282,14 +281,10 @@ impl<'a> WatchOutput<'a> {
     }
 
     fn render_entry(&self, view: &AgentView) -> Result<String, Failure> {
-        let data = || match self.args.agent {
-            Some(_) => WithDeprecatedKeys::alone(view),
-            None => WithDeprecatedKeys::in_list(view, None),
-        };
         match self.args.output {
             StatusFormat::Table => Ok(render_line(view)),
-            StatusFormat::Json => serde_json::to_string(&data()).map_err(Failure::internal),
-            StatusFormat::Yaml => render_data(&data(), StatusFormat::Yaml),
+            StatusFormat::Json => serde_json::to_string(view).map_err(Failure::internal),
+            StatusFormat::Yaml => render_data(view, StatusFormat::Yaml),
             StatusFormat::Name => Ok(String::new()),
         }
     }

@@ -114,8 +114,8 @@ impl AwaitedSync {
         }
         let (SyncProgress::Released { release, result }, Some(details)) = (&mut self.state, details) else { return };
         let verdict = match release {
-            ReleaseName::Listed(commit) => details.find(commit.as_str()).and_then(|entry| details.verdict_on(entry)),
-            ReleaseName::Digest(digest) => details.verdict.clone().filter(|_| details.digest() == *digest),
+            ReleaseName::Listed(commit) => details.find(commit.as_str()).map(|entry| details.verdict_on(entry)),
+            ReleaseName::Digest(digest) => (details.digest() == *digest).then(|| details.verdict.clone()),
         };
         match (verdict, &*result) {
             (Some(verdict), _) => *result = later.result_of(&verdict, Some(LIVE.to_owned())),

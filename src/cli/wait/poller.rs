@@ -8,6 +8,7 @@ use super::awaited::AwaitedCommits;
 use super::named_commit::{NamedCommit, reports_commits};
 use super::other_files::FileReach;
 use super::tool_sync::{ArrivalReader, CommitArrival};
+use crate::api::conditions::ConditionType;
 use crate::api::workload::{TESTED_KINDS, checks_release, followed_deployment};
 use crate::cli::common::connect::{cluster_failure, with_cluster_timeout};
 use crate::cli::common::daemons::SerinStates;
@@ -21,7 +22,7 @@ use crate::reconcile::follow::live::release_id;
 use crate::report::release_result::{AwaitedRelease, ReleaseWait, has_only_unconfirmed_commit, recent_commits};
 use crate::report::wait::ChangeResult;
 use crate::rollout::input::deployed::ReleaseId;
-use crate::rollout::status::details::REPORTING_TIME;
+use crate::rollout::status::details::{REPORTING_TIME, with_details};
 
 /// Finds the release that `--commit` stands for, and its result.
 pub(super) struct VerdictPoller<'a> {
@@ -224,7 +225,15 @@ pub(super) struct LiveRelease {
 }
 
 pub(super) async fn read(agent: &SwitchedAgent) -> Result<LiveRelease, Failure> {
-    let live = agent.get(&ObjectKey::agent(&agent.key)).await?;
+    let mut live = agent.get(&ObjectKey::agent(&agent.key)).await?;
+    // Most pipelines may not read the AgentRollout, so it is read only if the CRD prunes the details.
+    if let Some(live) = &mut live
+        && live.condition(&ConditionType::Released.to_string()).is_some()
+        && live.at("/status/details").is_none()
+    {
+        let recorded = agent.get(&ObjectKey::agent_rollout(&agent.key)).await?;
+        *live = Arc::new(with_details(live, recorded.as_deref()).into_owned());
+    }
     let workload = match live.as_deref().and_then(followed_deployment) {
         Some(workload) => workload,
         None => guess_workload(agent).await,

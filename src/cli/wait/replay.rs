@@ -10,9 +10,9 @@ use crate::git::RepositoryError;
 use crate::ids::{AgentKey, CommitSha, TreePath};
 use crate::object::ObjectKey;
 use crate::report::applied::SourceRecord;
-use crate::report::commit_result::{CommittedChange, LaterState};
+use crate::report::commit_result::LaterState;
 use crate::report::history::RolloutHistory;
-use crate::report::old::commit::{CommitDelivery, result_of_deployment};
+use crate::report::release_result::UNOBSERVED;
 use crate::report::status::AgentStatus;
 use crate::report::wait::ChangeResult;
 use crate::status_branch::{agent_directory, status_path};
@@ -96,29 +96,19 @@ impl AwaitedSource {
         for index in 0..self.changes.len() {
             let (change, result) = self.changes[index].clone();
             let is_deployed = self.deployed.contains_key(&change.key);
-            let may_change = self.may_change(&result) || is_last && is_deployed;
-            if !may_change {
+            let is_open = self.may_change(&result);
+            if !(is_open || is_last && is_deployed) {
                 continue;
             }
             let later = self.later_state(at, &record, applied, &change.key).await?;
             let release = later.status.as_ref().and_then(|status| status.details.release.as_ref());
-            let with_verdict = release.filter(|release| release.verdict.is_some() && later.manifest.is_some());
-            let found = match (self.deployed.get_mut(&change.key), with_verdict) {
-                (Some(deployed), Some(release)) => {
-                    if !matches!(result, ChangeResult::Pending(_) | ChangeResult::NotApplied(_)) {
-                        deployed.fix_commit();
-                    }
-                    deployed.result(&self.awaited, release, &later).await
-                }
-                (Some(_), None) => self.result_without_verdict(&change, &result, &later).await?,
+            let found = match (self.deployed.get_mut(&change.key), release.filter(|_| later.manifest.is_some())) {
+                (Some(deployed), Some(release)) => deployed.result(&self.awaited, release, &later).await,
+                (Some(_), None) if !is_open => None,
+                (Some(_), None) => Some(without_release(&later).unwrap_or_else(|| change.result(&later))),
                 (None, _) => Some(change.result(&later)),
             };
-            self.changes[index].1 = match found.unwrap_or(result) {
-                ChangeResult::Live(text) if is_deployed && with_verdict.is_none() && later.has_moved_on() => {
-                    ChangeResult::WasLive(format!("{text}; stable has another version now"))
-                }
-                result => result,
-            };
+            self.changes[index].1 = found.unwrap_or(result);
         }
         for index in 0..self.syncs.len() {
             let sync = &self.syncs[index];
@@ -145,55 +135,6 @@ impl AwaitedSource {
             }
         }
         Ok(())
-    }
-
-    /// Finds what [`result_of_deployment`] needs for a status of an earlier release of Serin.
-    /// `None`: the result from `before` stays.
-    async fn result_without_verdict(
-        &mut self,
-        change: &CommittedChange,
-        before: &ChangeResult,
-        later: &LaterState<'_>,
-    ) -> Result<Option<ChangeResult>, RepositoryError> {
-        let awaited = &self.awaited;
-        let commit = &self.deployed[&change.key].commit;
-        let is_open = self.may_change(before) || before.is_failure() && later.outdates(before, commit);
-        if !is_open {
-            return Ok(None);
-        }
-        let Some(record) = later.status.as_ref().and_then(AgentStatus::deploy_record) else {
-            return Ok(Some(change.result(later)));
-        };
-        let is_applied = match &record.changes.applied {
-            Some(applied) => awaited.contains(applied, commit).await,
-            None => false,
-        };
-        let has_made_version = awaited.is_after_base(record.commit()).await;
-        let appeared_at = record.version.as_ref().and_then(|version| version.appeared_at.as_ref());
-        // Serin 0.4.0 does not record `appeared_at`.
-        let of_rollout =
-            record.commit().or(appeared_at).map(|known| record.revision().or(appeared_at).unwrap_or(known));
-        let delivery = if !is_applied && !has_made_version && record.deployed_revert() != Some(commit) {
-            CommitDelivery::Unconfirmed
-        } else if has_made_version || awaited.is_after_base(of_rollout).await {
-            CommitDelivery::Deployed
-        } else {
-            CommitDelivery::Untested
-        };
-        let result = result_of_deployment(later, commit, delivery);
-        // The tool can skip a commit.
-        let running = match later.first_promotion() {
-            Some(history) => history.config_commit.as_ref(),
-            None => record.changes.applied.as_ref(),
-        };
-        if matches!(result, Some(ChangeResult::Live(_)))
-            && awaited.is_in(running).await
-            && let Some((base, running)) = awaited.base.as_ref().zip(running)
-            && self.manifests.is_replaced(&change.key, base..&awaited.commit, running).await?
-        {
-            return Ok(Some(ChangeResult::Replaced));
-        }
-        Ok(Some(result.unwrap_or_else(|| change.result(later))))
     }
 
     async fn later_state<'a>(
@@ -242,4 +183,13 @@ impl AwaitedSource {
         found.sort_by_key(|history| history.started_at);
         Ok(found)
     }
+}
+
+/// The result for a followed agent whose status has no release, as while its Deployment is missing.
+/// `None`: the agent is deleted, or has never had a version.
+fn without_release(later: &LaterState<'_>) -> Option<ChangeResult> {
+    let status = later.status.as_ref().filter(|_| later.manifest.is_some())?;
+    status.deploy_record()?;
+    let why = if status.message.is_empty() { UNOBSERVED } else { &status.message };
+    Some(ChangeResult::Pending(why.to_owned()))
 }

@@ -26,11 +26,6 @@ impl AwaitedChange {
         Self { commit, is_listed: false, promotion: None }
     }
 
-    /// Accepts no later commit in its place. An earlier release of Serin has given it a result.
-    pub(super) fn fix_commit(&mut self) {
-        self.is_listed = true;
-    }
-
     /// `None`: the status no longer lists the commit, so the earlier result stays.
     pub(super) async fn result(
         &mut self,
@@ -46,13 +41,13 @@ impl AwaitedChange {
             self.is_listed = true;
         }
         let index = release.commits.iter().position(|entry| entry.commit == self.commit)?;
-        let mut verdict = release.verdict_on(&release.commits[index])?;
+        let mut verdict = release.verdict_on(&release.commits[index]);
         let can_confirm = later.status.as_ref()?.deploy_record().is_some_and(|record| record.can_confirm_commits());
         for entry in &release.commits[index + 1..] {
             if !awaited.is_awaited(&entry.commit).await {
                 break;
             }
-            let mut earlier = release.verdict_on(entry)?;
+            let mut earlier = release.verdict_on(entry);
             // Without a revision, nothing shows that a commit that changes no pod is deployed.
             let is_unconfirmed = verdict.cause == VerdictCause::NotDeployed && !can_confirm;
             if is_unconfirmed && earlier.state == VerdictState::Live {

@@ -15,8 +15,9 @@ use crate::reconcile::sync::REFUSED_RETRY;
 use crate::reconcile::{Controller, NextTasks, PassError, Task};
 use crate::rollout::input::deployed::{DeployUpdate, ReleaseId};
 use crate::rollout::input::git::GitReach;
-use crate::rollout::state::recorded::{RolloutState, recorded_state};
+use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::{ClusterManifest, is_contested};
+use crate::stored::recorded_state;
 
 /// What a pass has read before its first write.
 pub(super) struct AgentPass<'a> {
@@ -24,8 +25,8 @@ pub(super) struct AgentPass<'a> {
     pub(super) live: Option<Arc<Object>>,
     /// See `ToolObjects::release`.
     pub(super) release: Option<ReleaseId>,
-    /// Its AgentRollout.
-    pub(super) recorded: Option<Arc<Object>>,
+    /// The state in its AgentRollout.
+    pub(super) recorded: Option<RolloutState>,
     /// The state from the status branch, if the AgentRollout has none.
     pub(super) remembered: RolloutState,
     /// The source that has the agent, and its commit.
@@ -41,8 +42,8 @@ impl AgentPass<'_> {
         self.managing.as_ref().map(|(source, _)| source)
     }
 
-    pub(super) fn state_of(&self, live: &Object) -> RolloutState {
-        RolloutState::read_or(live, self.recorded.as_deref(), &self.remembered)
+    pub(super) fn state(&self) -> &RolloutState {
+        self.recorded.as_ref().unwrap_or(&self.remembered)
     }
 
     /// Why the manifest is not applied, as of now.
@@ -79,8 +80,12 @@ impl Controller {
         let now = self.clock.now();
         let reaches = Vec::from_iter(self.sources.iter().map(|source| (source, source.remote.take_reach(agent, now))));
         let live = self.get(&ObjectKey::agent(agent)).await?;
-        let recorded = self.get(&ObjectKey::agent_rollout(agent)).await?;
-        if live.as_ref().is_some_and(|live| self.awaits_source(live, recorded.as_deref())) {
+        let agent_rollout = self.get(&ObjectKey::agent_rollout(agent)).await?;
+        let recorded = match &live {
+            Some(live) => recorded_state(live, agent_rollout.as_deref())?,
+            None => None,
+        };
+        if recorded.is_none() && live.as_ref().is_some_and(|live| self.awaits_source(live)) {
             return Ok(None);
         }
         let managing = self.sources.managing(agent, live.as_deref());
@@ -92,11 +97,11 @@ impl Controller {
                 owner.is_none_or(|owner| owner.loaded().is_some())
             }
         };
-        let source = managing.as_ref().map(|(source, _)| source);
-        let mut remembered = self.remembered_state(agent, live.as_deref(), recorded.as_deref(), source).await?;
+        let mut remembered = RolloutState::default();
         if let Some((source, loaded)) = &managing
-            && live.as_ref().is_none_or(|live| recorded_state(live, recorded.as_deref()).is_none())
+            && recorded.is_none()
         {
+            remembered = self.remembered_state(agent, source).await?;
             self.forget_unusable_versions(source, loaded, agent, &mut remembered).await?;
         }
         let release = match live.as_deref().and_then(followed_deployment) {
@@ -109,7 +114,7 @@ impl Controller {
     /// Applies the manifest, unless it is refused, or the agent is suspended or contested.
     pub(super) async fn apply_agent(&self, leading: &Leading, pass: &AgentPass<'_>) -> Result<AppliedAgent, PassError> {
         let live = pass.live.as_ref();
-        let mut state = live.map_or_else(|| pass.remembered.clone(), |live| pass.state_of(live));
+        let mut state = pass.state().clone();
         if let Some(live) = live {
             self.hold_copies(pass.agent, live, &state);
         }

@@ -22,6 +22,7 @@ use crate::rollout::engine::Evaluation;
 use crate::rollout::facts::Fact;
 use crate::rollout::input::deployed::VersionOrigin;
 use crate::rollout::input::world::World;
+use crate::rollout::status::details::with_details;
 use crate::rollout::{Stage, Write};
 use crate::telemetry::event;
 
@@ -123,7 +124,7 @@ impl Controller {
         let due = [retry_at, deferred_until, evaluation.wake_at, self.next_pod_poll(world, now)].into_iter().flatten();
         next.later.extend(due.map(|at| (again.clone(), at)));
         if let Some(live) = self.cluster.get(&ObjectKey::agent(agent)).await? {
-            let live = self.with_planned_status(live, &evaluation);
+            let live = with_planned_details(self.with_planned_status(live, &evaluation), world, &evaluation);
             // An agent with an unreadable manifest stays on the status branch, with the reason.
             let source = source.or_else(|| self.sources.owner_of(&live));
             next.later.extend(self.update_status(agent, source.map(AsRef::as_ref), commit, &live, &evaluation));
@@ -242,6 +243,20 @@ impl Controller {
             Err(error) => Err(error.into()),
         }
     }
+}
+
+/// The agent with the details of this evaluation, if only its AgentRollout has room for them.
+fn with_planned_details(live: Arc<Object>, world: &World, evaluation: &Evaluation) -> Arc<Object> {
+    let Some(recorded) = world.agent_rollout().filter(|_| world.server.prunes_details()) else { return live };
+    let mut recorded = recorded.clone();
+    for planned in evaluation.plan.writes() {
+        if let Write::Patch(patch) = &planned.write
+            && recorded.is_named_by(&patch.key)
+        {
+            recorded.merge(&patch.patch);
+        }
+    }
+    Arc::new(with_details(&live, Some(&recorded)).into_owned())
 }
 
 /// Fails if the API server has silently dropped a part of the state, as with an earlier CRD.

@@ -25,7 +25,7 @@ impl Controller {
     pub(super) async fn earlier_stage(&self, world: &World, source: Option<&Source>) -> EarlierStage {
         let has_fields =
             ["/spec/rollout/after", "/spec/rollout/candidate"].iter().all(|it| world.agent.at(it).is_some());
-        let spec = (has_fields && world.recorded_state().active.is_none()).then(|| AgentRuntime::read(&world.agent));
+        let spec = (has_fields && world.state.active.is_none()).then(|| AgentRuntime::read(&world.agent));
         let Some(rule) = spec.and_then(|spec| spec.ok()?.rollout?.after) else { return EarlierStage::Unread };
         let own = world.agent.agent_key();
         let (other, cluster) = (rule.agent(&own), rule.cluster.filter(|it| *it != self.options.cluster_name));
@@ -58,7 +58,7 @@ impl Controller {
         self.reference_index.add(waiting, [&runtime, &rollout].into_iter().cloned().map(Referent::Object));
         let get = async |key| self.get(&key).await.map_err(|error| error.to_string());
         let live = get(runtime).await?.ok_or("agent not found")?;
-        Ok(RolloutState::read(&live, get(rollout).await?.as_deref()))
+        RolloutState::read(&live, get(rollout).await?.as_deref()).map_err(|error| error.to_string())
     }
 
     async fn state_on_branch(

@@ -57,7 +57,7 @@ impl Controller {
                 }
                 // A tool can deploy a commit before Serin has fetched it. Serin tries only once,
                 // because the CRD of an earlier release prunes the field.
-                let is_new = has_started || world.recorded_state().deployed_commit() != Some(commit);
+                let is_new = has_started || world.state.deployed_commit() != Some(commit);
                 is_new.then(|| commit.clone())?
             }
             VersionOrigin::Git => {

@@ -151,8 +151,7 @@ impl Controller {
     ) -> Result<World, PassError> {
         let manifest = applied.manifest.clone();
         let is_synced = applied.synced.is_some();
-        let state = pass.state_of(&live);
-        let origin = self.origin(pass.agent, &live, pass.managing.as_ref(), manifest, is_synced, &state).await?;
+        let origin = self.origin(pass.agent, &live, pass.managing.as_ref(), manifest, is_synced, pass.state()).await?;
         let mut world = self.observe(pass.agent, live, origin, pass.source(), pass.remembered.clone()).await?;
         if let VersionOrigin::Cluster(update) = &mut world.version_origin {
             *update = applied.deploy_update.clone();

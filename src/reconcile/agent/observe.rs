@@ -18,7 +18,6 @@ use crate::reconcile::follow::live::{tool_objects, watched_keys};
 use crate::reconcile::memory::reference_index::{AgentReferences, Referent, workload_keys};
 use crate::reconcile::sources::Source;
 use crate::reconcile::{Controller, PassError, Task, all_of, get_if_served, list_if_readable};
-use crate::report::old;
 use crate::rollout::input::world::{
     AnalysisInputs, Blockers, ForPeople, References, RouterInputs, ServerLimits, World,
 };
@@ -28,6 +27,7 @@ use crate::rollout::rules::conversations::needed_inputs;
 use crate::rollout::rules::known_template::as_recorded;
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::{AgentOrigin, needed_pack_contents};
+use crate::stored::recorded_state;
 use crate::workload::{self, AgentSide, WorkloadSettings};
 
 impl Controller {
@@ -48,7 +48,7 @@ impl Controller {
             None => Arc::clone(&self.options.workload),
         };
         let note_references = |referents| self.reference_index.replace(agent, referents);
-        let mut world = observe(&*self.cluster, live, origin, settings, note_references).await?;
+        let mut world = observe(&*self.cluster, live, origin, settings, remembered, note_references).await?;
         let signing_keys = self.signing_keys_of(&world.agent).await;
         if signing_keys.is_some() {
             let secret = ObjectKey::new(Kind::SECRET, &agent.namespace, names::signing_keys(&agent.name));
@@ -91,13 +91,11 @@ impl Controller {
             None => NeighbourFindings::default(),
         };
         Ok(World {
-            remembered,
             blockers: Blockers {
                 freezes: self.freezes(source),
                 vetoes: source.and_then(|it| it.host.as_ref()).map(|host| host.book.vetoes(agent)).unwrap_or_default(),
                 history_gap,
                 left_revert: source.and_then(|source| source.outbox.left_revert(agent)),
-                has_old_left_revert: old::leaves_revert_to_person(&world.agent),
                 ..world.blockers
             },
             server: ServerLimits {
@@ -132,6 +130,8 @@ impl Controller {
 
 /// Reads what the cluster says about the agent `live`. The daemon and `serin diff` both do it here.
 ///
+/// `remembered` is its state if its AgentRollout has none.
+///
 /// `note_references` gets what the agent refers to, and returns whether any of it is new. If so,
 /// the references are read again, because a change in between would not have woken the agent.
 pub async fn observe(
@@ -139,8 +139,9 @@ pub async fn observe(
     live: Arc<Object>,
     origin: AgentOrigin,
     mut settings: Arc<WorkloadSettings>,
+    remembered: RolloutState,
     note_references: impl Fn(BTreeSet<Referent>) -> bool,
-) -> Result<World, ClusterError> {
+) -> Result<World, PassError> {
     let live = preset::resolved(live);
     let (agent, namespace) = (live.agent_key(), live.namespace());
     // Checked before the Deployments are read. A watch that recovers in between may still have old
@@ -148,7 +149,8 @@ pub async fn observe(
     let deployments_are_current = cluster.is_current(&Kind::DEPLOYMENT, namespace);
     let own = own_objects(cluster, &live).await?;
     let recorded = own.iter().find(|object| object.is_named_by(&ObjectKey::agent_rollout(&agent)));
-    let state = RolloutState::read(&live, recorded.map(AsRef::as_ref));
+    let recorded = recorded_state(&live, recorded.map(AsRef::as_ref))?;
+    let state = recorded.clone().unwrap_or_default();
     let references = AgentReferences::of(&live, &state);
     let routers = UsedRouters::find(cluster, &live, &state).await?;
     let other_tool = tool_objects(cluster, &live).await?;
@@ -184,6 +186,7 @@ pub async fn observe(
     let templates = analyses.map(|all| all.into_iter().map(|it| (it.name().to_owned(), Ok(it))).collect());
     Ok(World {
         live: own,
+        state: recorded.unwrap_or(remembered),
         other_tool,
         deployments_are_current,
         references: References {

@@ -39,7 +39,7 @@ impl Controller {
         if !pods::are_needed(world) {
             return;
         }
-        let lacks_room = world.recorded_state().pods.room.is_some();
+        let lacks_room = world.state.pods.room.is_some();
         // A retired canary Deployment stays until the objects of its pods are gone.
         let is_retired = own_canary(&world.agent, &world.live).is_some_and(|live| Deployment::read(live).is_retired);
         let deleted = (lacks_room || is_retired).then(|| Referent::DeletedPods(agent.namespace.clone()));

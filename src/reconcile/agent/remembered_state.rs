@@ -15,30 +15,18 @@ use crate::reconcile::sources::status_files::read_status;
 use crate::reconcile::sources::{LoadedCommit, Source};
 use crate::reconcile::{Controller, PassError};
 use crate::rollout::rules::remembered;
-use crate::rollout::state::recorded::{RolloutState, recorded_state};
+use crate::rollout::state::recorded::RolloutState;
 
 impl Controller {
-    /// Whether an agent has no state that can be read, and its source is not loaded. Then nothing
-    /// may be recorded, because the status branch may have a state.
-    pub(super) fn awaits_source(&self, live: &Object, recorded: Option<&Object>) -> bool {
+    /// Whether the source of an agent is not loaded. Then an agent without a state must record
+    /// nothing, because the status branch may have its state.
+    pub(super) fn awaits_source(&self, live: &Object) -> bool {
         let owner = self.sources.owner_of(live).filter(|_| !live.is_terminating());
         owner.is_some_and(|source| source.loaded().is_none() && source.options.status.is_some())
-            && recorded_state(live, recorded).is_none()
     }
 
-    /// The state that the status branch has for an agent, which is now `live`. Empty if `recorded`,
-    /// its AgentRollout, has a state that can be read, or if the agent is not in git.
-    pub async fn remembered_state(
-        &self,
-        agent: &AgentKey,
-        live: Option<&Object>,
-        recorded: Option<&Object>,
-        source: Option<&Arc<Source>>,
-    ) -> Result<RolloutState, PassError> {
-        let Some(source) = source else { return Ok(RolloutState::default()) };
-        if live.is_some_and(|live| recorded_state(live, recorded).is_some()) {
-            return Ok(RolloutState::default());
-        }
+    /// The state that the status branch has for an agent.
+    pub async fn remembered_state(&self, agent: &AgentKey, source: &Arc<Source>) -> Result<RolloutState, PassError> {
         // Each source has a mirror of its own, and only that of the writer has the branch.
         let writer = self.sources.get(self.status.branches.writer_of(&source.options.name)).unwrap_or(source);
         let status = match self.status_commit(writer, agent).await? {

@@ -46,6 +46,6 @@ impl Controller {
 }
 
 fn is_aborted(live: &Object, recorded: &Object) -> bool {
-    let state = RolloutState::read(live, Some(recorded));
+    let Ok(state) = RolloutState::read(live, Some(recorded)) else { return false };
     state.rollout().is_some_and(|rollout| emergency_abort(live, rollout).is_some())
 }

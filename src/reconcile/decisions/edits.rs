@@ -94,7 +94,7 @@ impl<'a> EditedFiles<'a> {
 
     pub(super) async fn state_of(&self, agent: &AgentKey) -> Result<Option<RolloutState>, PassError> {
         let Some(live) = self.controller.get(&ObjectKey::agent(agent)).await? else { return Ok(None) };
-        Ok(Some(RolloutState::read(&live, self.controller.get(&ObjectKey::agent_rollout(agent)).await?.as_deref())))
+        Ok(Some(RolloutState::read(&live, self.controller.get(&ObjectKey::agent_rollout(agent)).await?.as_deref())?))
     }
 
     /// Like `write`, but removes the patches that hide earlier values of the agent in `file`.

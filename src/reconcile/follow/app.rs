@@ -85,7 +85,7 @@ impl Controller {
     async fn read_app(&self, world: &World, workload: Arc<Object>) -> Result<AppWorkloads, ClusterError> {
         let cluster = &*self.cluster;
         let agent = world.agent.agent_key();
-        let state = world.recorded_state();
+        let state = world.state.clone();
         let open_check = state.release_check().filter(|check| !check.test.result.is_final());
         let parts = SharedPart::all_of(&workload);
         let referents = parts.iter().map(|part| Referent::Siblings(agent.namespace.clone(), part.clone()));

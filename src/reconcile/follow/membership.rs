@@ -34,7 +34,7 @@ impl Controller {
                     let paths = RevertPaths::new(source, loaded, revert_paths(&world.agent));
                     let namespaces = &source.options.rules.tool_namespaces;
                     let release = applier_of(&*self.cluster, &sibling.object, namespaces).await;
-                    let state = world.recorded_state();
+                    let state = world.state.clone();
                     let commits = state.deployed_commits();
                     // The next pass tries again.
                     is_defined_with(own, &sibling.object, &paths).await == Ok(true)

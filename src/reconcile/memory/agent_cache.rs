@@ -25,7 +25,8 @@ use crate::rollout::engine::Evaluation;
 use crate::rollout::facts::Fact;
 use crate::rollout::plan::MAX_DELAY;
 use crate::rollout::status::report::RolloutReport;
-use crate::status_branch::{Overview, history_path, parse};
+use crate::status_branch::{Overview, history_path};
+use crate::stored::read_document;
 
 /// How many rollouts of each agent are remembered. Several can end between two commits to the
 /// status branch.
@@ -541,7 +542,7 @@ impl CachedAgent {
 
     fn restore_histories(&mut self, files: &BTreeMap<TreePath, Vec<u8>>, searched: &BTreeSet<TreePath>) {
         for known in self.histories.iter_mut().filter(|known| known.is_partial && searched.contains(&known.path())) {
-            let before = files.get(&known.path()).and_then(|file| parse::<RolloutHistory>(file).ok());
+            let before = files.get(&known.path()).and_then(|file| read_document::<RolloutHistory>(file).ok());
             if let Some(before) = before {
                 known.history.continue_from(before);
             }

@@ -41,7 +41,7 @@ impl Source {
         let known = self.overlay_views.0.lock().get(&agent).cloned();
         match known {
             Some((then, view)) if then.as_ref() == Some(&made_for) => return view,
-            _ if world.recorded_state().active.is_some() || self.decided_directory().is_none() => {
+            _ if world.state.active.is_some() || self.decided_directory().is_none() => {
                 return OverlayView { hidden, moved: None, unwritable: known.and_then(|(_, view)| view.unwritable) };
             }
             _ => {}

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 
-use crate::git::{RepositoryError, Snapshot};
+use crate::git::Snapshot;
 use crate::ids::{AgentKey, BlobId, ClusterName, CommitSha, TreePath};
 use crate::reconcile::PassError;
 use crate::reconcile::sources::Source;
 use crate::report::status::AgentStatus;
-use crate::status_branch::status_path;
-use crate::status_reader::{MAX_FILE_BYTES, read_file};
+use crate::status_branch::{migrate_file, status_path};
+use crate::status_reader::{MAX_FILE_BYTES, read_blob};
 
 /// The size of all files together. With 10 000 agents, they have about 50 MB.
 const MAX_BRANCH_BYTES: usize = 256 << 20;
@@ -25,6 +25,7 @@ pub struct OtherBranches(pub tokio::sync::Mutex<BTreeMap<ClusterName, (FetchedTi
 
 pub type FetchedTip = Result<CommitSha, String>;
 
+/// The wanted files, in the current format.
 pub async fn read_files(
     source: &Source,
     snapshot: &Snapshot,
@@ -42,17 +43,23 @@ pub async fn read_files(
                 // Serin never writes this much. It overwrites the files that are not read.
                 return Ok(files);
             }
-            files.insert((*path).clone(), contents.to_vec());
+            let path = (*path).clone();
+            let mut contents = contents.to_vec();
+            migrate_file(&path, &mut contents).map_err(|why| PassError::StatusFile { path: path.clone(), why })?;
+            files.insert(path, contents);
         }
     }
     Ok(files)
 }
 
-/// The status of an agent at a commit of the status branch. `None` if it is missing or invalid.
+/// The status of an agent at a commit of the status branch. `None`: it has no file.
 pub async fn read_status(
     source: &Source,
     commit: &CommitSha,
     agent: &AgentKey,
-) -> Result<Option<AgentStatus>, RepositoryError> {
-    read_file(&*source.repository, commit, &status_path(agent)).await
+) -> Result<Option<AgentStatus>, PassError> {
+    let path = status_path(agent);
+    let Some(blob) = source.repository.blob_at(commit, &path).await? else { return Ok(None) };
+    let status = read_blob(&*source.repository, &blob).await?;
+    status.map(Some).map_err(|why| PassError::StatusFile { path, why })
 }

@@ -27,9 +27,10 @@ use crate::reconcile::{Controller, NextTasks, PassError, Task};
 use crate::report::applied::SourceRecord;
 use crate::report::status::AgentStatus;
 use crate::status_branch::{
-    CLUSTER, DASHBOARD, Overview, SOURCES, commit_message, is_status_path, limit_histories, parse, render_cluster,
+    CLUSTER, DASHBOARD, Overview, SOURCES, commit_message, is_status_path, limit_histories, render_cluster,
     render_files, render_source, source_path,
 };
+use crate::stored::read_document;
 use crate::telemetry::event;
 
 /// How often one pass tries again after somebody else has pushed first.
@@ -174,12 +175,19 @@ impl Controller {
                 ComparedFiles::Everything { .. } => self.status.cache.take_all(sources),
                 ComparedFiles::Changes { .. } => self.status.cache.take_changed(sources),
             };
+            let mut unreadable = BTreeSet::new();
             for (agent, why) in missing {
                 // A new cluster still needs the state when the manifest is applied.
                 let known = match &tip {
-                    Some(tip) => read_status(writer, tip, &agent).await?,
-                    None => None,
+                    Some(tip) => read_status(writer, tip, &agent).await,
+                    None => Ok(None),
                 };
+                // The agent is stopped until a person repairs its file.
+                if let Err(PassError::StatusFile { path, .. }) = known {
+                    unreadable.insert(path);
+                    continue;
+                }
+                let known = known?;
                 let status = match why {
                     Some(why) => {
                         let state = known.and_then(|status| status.state);
@@ -201,6 +209,7 @@ impl Controller {
             files.extend([render_cluster(&self.cluster_record(target))]);
             files.extend(records);
             let mut edits = self.status.branches.edits(pass, &extent, &files);
+            edits.retain(|path, _| !unreadable.contains(path));
             edits.extend(self.status.branches.other_records(pass, sources).into_iter().map(|path| (path, None)));
             if let (Some(limit), Some(tip), false) = (self.options.history_limit, &tip, edits.is_empty()) {
                 let on_branch = repository.snapshot(tip, &TreePath::new("")).await?;
@@ -273,14 +282,14 @@ impl Controller {
         let files = read_files(writer, &snapshot, is_wanted).await?;
         self.status.cache.restore_histories(sources, &files, &histories);
         for source in sources {
-            if let Some(Ok(record)) = files.get(&source_path(source)).map(|file| parse::<SourceRecord>(file)) {
+            if let Some(Ok(record)) = files.get(&source_path(source)).map(|file| read_document::<SourceRecord>(file)) {
                 self.status.tools.restore(source, record.tools);
             }
         }
         let knows_all_agents = self.status.branches.knows_all_agents(pass);
         // Parse outside the cache's lock, which each pass needs. One file at a time saves memory.
         let statuses = files.iter().filter(|(path, _)| is_status_path(path));
-        for published in statuses.filter_map(|(_, file)| parse::<AgentStatus>(file).ok()) {
+        for published in statuses.filter_map(|(_, file)| read_document::<AgentStatus>(file).ok()) {
             self.status.cache.restore_status(sources, &published);
             if knows_all_agents {
                 self.status.cache.end_deleted(&writer.options.name, published, self.clock.now());

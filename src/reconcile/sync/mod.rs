@@ -273,7 +273,8 @@ fn fields_of(
 ) -> RoutedFields {
     let manifest = agent.annotation(OMITTED_FIELDS_ANNOTATION).and_then(|_| manifest(&agent.agent_key()));
     let whole = manifest.iter().fold(Arc::clone(agent), |agent, manifest| with_omitted_fields(agent, manifest));
-    RoutedFields::of(whole, recorded)
+    let state = RolloutState::read(&whole, recorded).ok();
+    RoutedFields::of(whole, state)
 }
 
 /// The kinds that a sync compares: [`SYNCED_KINDS`] and the kinds in git.
@@ -314,8 +315,14 @@ pub fn cluster_manifest(manifest: Arc<Object>, live: &[Arc<Object>]) -> ClusterM
         return ClusterManifest { object: manifest, edit: None };
     }
     let recorded = find(ObjectKey::agent_rollout(&agent));
-    let state = find(ObjectKey::agent(&agent)).map(|live| RolloutState::read(live, recorded.map(AsRef::as_ref)));
-    ClusterManifest::of(manifest, &state.unwrap_or_default())
+    let Some(live) = find(ObjectKey::agent(&agent)) else {
+        return ClusterManifest::of(manifest, &RolloutState::default());
+    };
+    match RolloutState::read(live, recorded.map(AsRef::as_ref)) {
+        Ok(state) => ClusterManifest::of(manifest, &state),
+        // Only the reconcile of the agent applies its manifest, and that stops with this error.
+        Err(_) => ClusterManifest { object: manifest, edit: None },
+    }
 }
 
 /// Why nothing is pruned.

@@ -19,7 +19,7 @@ use crate::reconcile::{Controller, NextTasks, PassError, Task};
 use crate::report::commit_page::{RolloutLine, comment, comment_mark, commit_status, deciding_line};
 use crate::report::history::RolloutHistory;
 use crate::rollout::state::untold::OutcomeReceipt;
-use crate::status_branch::parse;
+use crate::stored::read_document;
 use crate::telemetry::event;
 
 /// How long changes are collected.
@@ -222,7 +222,9 @@ impl Controller {
             let snapshot = writer.repository.snapshot(&tip, &TreePath::new("")).await?;
             let is_recent =
                 |path: &TreePath| path.as_str().split_once("/history/").is_some_and(|(_, id)| id >= since.as_str());
-            histories.extend(read_files(writer, &snapshot, is_recent).await?.values().filter_map(|it| parse(it).ok()));
+            histories.extend(
+                read_files(writer, &snapshot, is_recent).await?.values().filter_map(|it| read_document(it).ok()),
+            );
         }
         let is_orphan = |it: &&RolloutHistory| orphans.contains(&(it.agent.clone(), it.rollout.clone()));
         let commits: BTreeSet<&CommitSha> =

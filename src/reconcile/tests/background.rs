@@ -86,7 +86,7 @@ fn the_commit_of_a_rollback_does_not_wait_for_the_pods_of_stable() {
     assert_eq!((test.available("agent"), test.available("agent-canary")), (0, 2));
     test.run_for(320);
     assert!(test.message().starts_with("auto-rollback: analysis failed"), "{}", test.message());
-    let status: AgentStatus = parse(test.published("prod/agent/status.yaml").as_bytes()).unwrap();
+    let status: AgentStatus = read_document(test.published("prod/agent/status.yaml").as_bytes()).unwrap();
     assert_eq!(status.last_outcome.unwrap().decision_commit, test.repository.tip(&test.branch));
 }
 

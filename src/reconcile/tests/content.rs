@@ -163,7 +163,7 @@ fn an_edit_of_any_content_reaches_stable_only_with_its_promotion() {
         test.run_for(120);
         assert_eq!([test.read_by("agent"), test.read_by("agent-canary")], [OLD, &new]);
         assert_eq!((test.template_revisions(), test.copies().len()), (revision, 5));
-        let status: AgentStatus = parse(test.published("prod/agent/status.yaml").as_bytes()).unwrap();
+        let status: AgentStatus = read_document(test.published("prod/agent/status.yaml").as_bytes()).unwrap();
         assert_eq!(status.config_commit, test.repository.tip(&test.branch));
 
         test.run_for(300);

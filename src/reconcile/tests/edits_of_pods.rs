@@ -193,7 +193,7 @@ fn the_status_names_the_commit_of_a_second_image() {
     let mut test = running(&with_image("1"));
     test.edit(&with_image("2"));
     test.edit(&with_image("3"));
-    let status: AgentStatus = parse(test.published("prod/agent/status.yaml").as_bytes()).unwrap();
+    let status: AgentStatus = read_document(test.published("prod/agent/status.yaml").as_bytes()).unwrap();
     assert_eq!(status.config_commit, test.repository.tip(&test.branch));
 }
 
@@ -235,7 +235,7 @@ fn the_history_tells_an_edit_from_a_candidate() {
     ] {
         let mut test = running(&before);
         test.edit(&after);
-        let status: AgentStatus = parse(test.published("prod/agent/status.yaml").as_bytes()).unwrap();
+        let status: AgentStatus = read_document(test.published("prod/agent/status.yaml").as_bytes()).unwrap();
         let history = test.published(&format!("prod/agent/history/{}.yaml", status.rollout.unwrap().id));
         assert_eq!(history.contains("isEdit: true"), is_edit, "{history}");
     }

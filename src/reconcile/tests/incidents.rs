@@ -303,7 +303,7 @@ fn an_agent_is_not_healthy_before_its_conditions_show_the_end_of_a_rollout() {
     let mut test = AgentTest::alone(steps);
     test.push_candidate("2.0.0", steps);
     test.run_for(120);
-    let mut status: AgentStatus = parse(test.published("prod/agent/status.yaml").as_bytes()).unwrap();
+    let mut status: AgentStatus = read_document(test.published("prod/agent/status.yaml").as_bytes()).unwrap();
     status.rollout = None;
     assert_eq!(status.health(), AgentHealth::Progressing);
 }

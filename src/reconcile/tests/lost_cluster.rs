@@ -1,8 +1,6 @@
 //! What a new cluster takes over from the status branch.
 
 use super::*;
-use crate::cluster::Cluster as _;
-use crate::object::MergePatch;
 use crate::rollout::state::recorded::RolloutState;
 
 impl AgentTest {
@@ -20,18 +18,17 @@ impl AgentTest {
 
     fn published_state(&self) -> RolloutState {
         let files = self.repository.files(&self.repository.tip(&BranchName::new(STATUS_BRANCH)).unwrap());
-        let status: AgentStatus = parse(&files[&TreePath::new("prod/agent/status.yaml")]).unwrap();
+        let status: AgentStatus = read_document(&files[&TreePath::new("prod/agent/status.yaml")]).unwrap();
         *status.state.expect("a state for a new cluster")
     }
 
     /// What the live AgentRollout has for the next cluster.
     fn recorded_state(&self) -> RolloutState {
-        self.recorded_state_if_any().expect("a state for a new cluster")
-    }
-
-    fn recorded_state_if_any(&self) -> Option<RolloutState> {
         let recorded = self.live(Kind::AGENT_ROLLOUT, "agent");
-        RolloutState::read(&self.live_agent().unwrap(), recorded.as_deref()).without_cluster()
+        RolloutState::read(&self.live_agent().unwrap(), recorded.as_deref())
+            .unwrap()
+            .without_cluster()
+            .expect("a state for a new cluster")
     }
 }
 
@@ -71,23 +68,5 @@ fn no_state_is_recorded_before_git_answers() {
     test.run_for(60);
     test.repository.set_reachable(true);
     test.run_for(600);
-    assert_eq!(test.recorded_state(), state);
-}
-
-#[test]
-fn a_state_that_cannot_be_read_is_restored() {
-    let mut test = AgentTest::alone(STEPS);
-    test.run_for(60);
-    test.push_candidate("2.0.0", STEPS);
-    test.run_for(60);
-    let state = test.recorded_state();
-    // A later version of Serin may write values that this one cannot read.
-    let live = test.live(Kind::AGENT_ROLLOUT, "agent").unwrap();
-    let status = json!({"status": {"startedRollouts": "many"}});
-    let patch = MergePatch::of(&live, Part::Status, status).unwrap();
-    test.cluster.patch(&patch).now_or_never().unwrap().unwrap();
-    assert_ne!(test.recorded_state_if_any(), Some(state.clone()));
-    test.restart();
-    test.run_for(60);
     assert_eq!(test.recorded_state(), state);
 }

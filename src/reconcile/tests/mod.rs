@@ -47,6 +47,7 @@ mod stages;
 mod status_branch;
 mod sync;
 mod telling;
+mod unreadable_data;
 mod unstable_pods;
 mod verdicts;
 mod waits_for;
@@ -76,7 +77,7 @@ use crate::report::AgentHealth;
 use crate::report::status::AgentStatus;
 use crate::settings::SourceOptions;
 use crate::simulation::Simulation;
-use crate::status_branch::parse;
+use crate::stored::read_document;
 
 /// The manifest of the agent.
 const AGENT: &str = "prod/agent.yaml";
@@ -238,7 +239,7 @@ impl AgentTest {
 
     /// The health and the message of the agent on the status branch.
     fn health(&self) -> (AgentHealth, String) {
-        let status: AgentStatus = parse(self.published("prod/agent/status.yaml").as_bytes()).unwrap();
+        let status: AgentStatus = read_document(self.published("prod/agent/status.yaml").as_bytes()).unwrap();
         (status.health(), status.message)
     }
 

@@ -35,7 +35,7 @@ fn each_cluster_tells_the_others_once_a_day_about_which_manifests_it_decides() {
     let mut test = AgentTest::alone(STEPS);
     let record = |test: &AgentTest| {
         let tip = test.repository.tip(&BranchName::new(STATUS_BRANCH)).unwrap();
-        parse::<ClusterRecord>(&test.repository.files(&tip)[&TreePath::new("cluster.yaml")]).unwrap()
+        read_document::<ClusterRecord>(&test.repository.files(&tip)[&TreePath::new("cluster.yaml")]).unwrap()
     };
     test.run_for(60);
     let directory =

@@ -26,7 +26,7 @@ impl AgentTest {
     fn outcomes(&self) -> Vec<String> {
         let histories = self.status_files().into_iter().filter(|(path, _)| path.contains("/history/"));
         let outcome = |text: String| {
-            let history: RolloutHistory = parse(text.as_bytes()).unwrap();
+            let history: RolloutHistory = read_document(text.as_bytes()).unwrap();
             format!("{} {}", history.candidate, history.outcome.map(|outcome| outcome.to_string()).unwrap_or_default())
         };
         histories.map(|(_, text)| outcome(text)).collect()
@@ -73,7 +73,7 @@ fn an_agent_that_cannot_be_created_has_a_status_until_its_manifest_is_removed() 
     test.fetch();
     test.run_for(60);
     let why = "cannot create AgentRuntime prod/other: namespaces \"prod\" not found";
-    let status: AgentStatus = parse(test.status_files()["prod/other/status.yaml"].as_bytes()).unwrap();
+    let status: AgentStatus = read_document(test.status_files()["prod/other/status.yaml"].as_bytes()).unwrap();
     assert_eq!((status.health(), status.message.as_str()), (AgentHealth::Invalid, why));
     assert!(test.status_files()["README.md"].contains("prod/other: cannot create"));
     let published = test.main_source().status();
@@ -110,7 +110,7 @@ fn the_message_and_the_conditions_of_a_status_are_from_the_same_moment() {
     test.run_for(100);
     for commit in test.repository.log(&BranchName::new(STATUS_BRANCH)) {
         let files = test.repository.files(&commit.sha);
-        let status: AgentStatus = parse(&files[&TreePath::new("prod/agent/status.yaml")]).unwrap();
+        let status: AgentStatus = read_document(&files[&TreePath::new("prod/agent/status.yaml")]).unwrap();
         let active = status.conditions.iter().find(|condition| condition.kind == "RolloutActive").unwrap();
         assert_eq!(active.status == "True", status.rollout.is_some(), "{status:?}");
         assert!(status.rollout.is_none() || status.message.ends_with(&active.message), "{status:?}");
@@ -336,7 +336,7 @@ fn a_reverted_promotion_stays_in_the_history() {
     test.push_candidate("2.0.0", STEPS);
     test.run_for(60);
     assert_eq!(test.promoted().1, "1.0.0");
-    let history: RolloutHistory = parse(test.history_file().as_bytes()).unwrap();
+    let history: RolloutHistory = read_document(test.history_file().as_bytes()).unwrap();
     assert_eq!((history.outcome, history.decision_commit), (Some(RolloutOutcome::Promoted), Some(promotion)));
     assert_eq!(history.revert.unwrap().commit, test.repository.tip(&test.branch));
 }
@@ -357,9 +357,9 @@ fn the_commit_of_a_promoted_edit_is_the_edit_and_not_a_later_one() {
             test.restart();
         }
         test.run_for(600);
-        let history: RolloutHistory = parse(test.history_file().as_bytes()).unwrap();
+        let history: RolloutHistory = read_document(test.history_file().as_bytes()).unwrap();
         assert_eq!((history.outcome, &history.decision_commit), (Some(RolloutOutcome::Promoted), &edit));
-        let status: AgentStatus = parse(test.status_files()["prod/agent/status.yaml"].as_bytes()).unwrap();
+        let status: AgentStatus = read_document(test.status_files()["prod/agent/status.yaml"].as_bytes()).unwrap();
         assert_eq!(status.last_outcome.unwrap().decision_commit, edit, "{restarts}");
     }
 }
@@ -420,7 +420,7 @@ fn of_several_commits_in_one_fetch_the_one_that_changed_the_agent_is_named() {
     test.write(AGENT, &file("2.0.0", ""));
     test.run_for(20);
     let tip = |test: &AgentTest| test.repository.tip(&test.branch).unwrap();
-    let history = |test: &AgentTest| parse::<RolloutHistory>(test.history_file().as_bytes()).unwrap();
+    let history = |test: &AgentTest| read_document::<RolloutHistory>(test.history_file().as_bytes()).unwrap();
     let started = tip(&test);
     test.write(AGENT, &file("", ""));
     let withdrawn = tip(&test);
@@ -432,6 +432,6 @@ fn of_several_commits_in_one_fetch_the_one_that_changed_the_agent_is_named() {
     let RolloutHistory { config_commit, decision_commit, outcome, .. } = history(&test);
     assert_eq!((config_commit, outcome), (Some(started), Some(RolloutOutcome::RolledBack)));
     assert_eq!(decision_commit, Some(withdrawn.clone()));
-    let status: AgentStatus = parse(test.status_files()["prod/agent/status.yaml"].as_bytes()).unwrap();
+    let status: AgentStatus = read_document(test.status_files()["prod/agent/status.yaml"].as_bytes()).unwrap();
     assert_eq!(status.config_commit, Some(withdrawn));
 }

@@ -15,7 +15,7 @@ impl AgentTest {
     /// git.
     #[track_caller]
     fn waits_for(&self) -> Value {
-        let published: AgentStatus = parse(self.published("prod/agent/status.yaml").as_bytes()).unwrap();
+        let published: AgentStatus = read_document(self.published("prod/agent/status.yaml").as_bytes()).unwrap();
         assert!(published.waits_for.is_some() || published.rollout.is_none());
         let [of_cluster, of_branch] =
             [self.view(), AgentView::of_branch(&published)].map(|it| json!(it)["waitsFor"].take());
@@ -130,7 +130,7 @@ impl AgentTest {
     #[track_caller]
     pub(super) fn assert_restart_keeps_wait(&mut self) {
         let published = |test: &Self| {
-            let status: AgentStatus = parse(test.published("prod/agent/status.yaml").as_bytes()).unwrap();
+            let status: AgentStatus = read_document(test.published("prod/agent/status.yaml").as_bytes()).unwrap();
             (status.waits_for, status.message)
         };
         let before = published(self);

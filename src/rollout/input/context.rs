@@ -89,7 +89,7 @@ impl<'a> AgentContext<'a> {
         let [stable_deployment, candidate_deployment] = own_deployments(agent, &world.live);
         // People read the recorded times: milliseconds are enough.
         let now = Timestamp::from_millisecond(now.as_millisecond()).unwrap_or(now);
-        let mut state = world.recorded_state();
+        let mut state = world.state.clone();
         state.note_suspension(is_suspended(agent), now);
         Ok(Self {
             world,

@@ -77,7 +77,7 @@ impl ReleaseId {
         self.unstamped == other.unstamped
     }
 
-    /// How the message of `Released` ends. The 0.5.0 CLI reads this.
+    /// How the message of `Released` ends.
     pub fn suffix(&self) -> String {
         format!(" (release {self})")
     }

@@ -39,8 +39,8 @@ pub struct World {
     pub pods: Option<Vec<Arc<Object>>>,
     /// Whether the Deployments in `live` and the `pods` are up to date.
     pub deployments_are_current: bool,
-    /// The state from the status branch, for an agent whose AgentRollout has no readable state.
-    pub remembered: RolloutState,
+    /// The state in its AgentRollout. If that has none, the state from the status branch.
+    pub state: RolloutState,
     pub references: References,
     pub blockers: Blockers,
     pub analysis: AnalysisInputs,
@@ -100,8 +100,6 @@ pub struct Blockers {
     pub git: GitReach,
     /// The rollout whose revert Serin has just left to a person.
     pub left_revert: Option<RolloutId>,
-    /// Whether the status is from 0.6.0 or earlier, and asks a person for a revert.
-    pub has_old_left_revert: bool,
 }
 
 /// What the rules for analyses read.
@@ -170,6 +168,13 @@ pub struct RouterInputs {
     pub misses_namespaces: bool,
 }
 
+impl ServerLimits {
+    /// Whether the CRD of AgentRuntimes lacks `status.details`.
+    pub fn prunes_details(&self) -> bool {
+        self.unknown_fields.contains("status.details")
+    }
+}
+
 impl World {
     /// An agent in a cluster with all CRDs and no other objects.
     pub fn new(agent: Arc<Object>, origin: AgentOrigin, settings: Arc<WorkloadSettings>) -> Self {
@@ -185,7 +190,7 @@ impl World {
             live: Vec::new(),
             pods: None,
             deployments_are_current: true,
-            remembered: RolloutState::default(),
+            state: RolloutState::default(),
             references: References {
                 deleted_packs: Some(BTreeSet::new()),
                 providers: Some(Vec::new()),
@@ -248,11 +253,6 @@ impl World {
     pub fn agent_rollout(&self) -> Option<&Object> {
         let live = self.live_at(&ObjectKey::agent_rollout(&self.agent.agent_key()))?;
         Some(live.as_ref()).filter(|live| belongs_to(live, &self.agent))
-    }
-
-    /// The recorded state of the agent's rollouts.
-    pub fn recorded_state(&self) -> RolloutState {
-        RolloutState::read_or(&self.agent, self.agent_rollout(), &self.remembered)
     }
 
     /// Another agent that the agent calls.

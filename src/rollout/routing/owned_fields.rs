@@ -14,13 +14,14 @@ use crate::rollout::state::recorded::RolloutState;
 /// The fields that the rollouts of one agent may set.
 pub struct RoutedFields {
     agent: Arc<Object>,
-    state: RolloutState,
+    /// `None`: the state cannot be read.
+    state: Option<RolloutState>,
     spec: Option<AgentRuntime>,
 }
 
 impl RoutedFields {
-    pub fn of(agent: Arc<Object>, agent_rollout: Option<&Object>) -> Self {
-        Self { state: RolloutState::read(&agent, agent_rollout), spec: AgentRuntime::read(&agent).ok(), agent }
+    pub fn of(agent: Arc<Object>, state: Option<RolloutState>) -> Self {
+        Self { state, spec: AgentRuntime::read(&agent).ok(), agent }
     }
 }
 
@@ -31,9 +32,18 @@ impl KeptFields for RoutedFields {
     }
 
     fn keep(&self, manifest: &mut Object, live: &Object) {
-        if live.namespace() == self.agent.namespace() {
-            let agent = RoutedAgent { object: &self.agent, state: &self.state, spec: self.spec.as_ref() };
+        if live.namespace() != self.agent.namespace() {
+            return;
+        }
+        if let Some(state) = &self.state {
+            let agent = RoutedAgent { object: &self.agent, state, spec: self.spec.as_ref() };
             ROUTERS.iter().for_each(|router| router.keep_owned_fields(agent, manifest, live));
+            return;
+        }
+        // Without the state, any field of the agent's routes may belong to a rollout.
+        let mut routes = ROUTERS.iter().flat_map(|router| router.references(&self.agent, &RolloutState::default()));
+        if routes.any(|route| live.is_named_by(&route)) {
+            manifest.set(&["spec"], live.spec().clone());
         }
     }
 }

@@ -161,8 +161,7 @@ pub fn needed_inputs(world: &World) -> BTreeSet<ObjectKey> {
         return BTreeSet::new();
     }
     let (key, (stable, candidate)) = (world.agent.agent_key(), read_versions(world));
-    if candidate.is_none() && !maintains_stable(&world.agent) && world.recorded_state().pods.running.unguarded.is_none()
-    {
+    if candidate.is_none() && !maintains_stable(&world.agent) && world.state.pods.running.unguarded.is_none() {
         return BTreeSet::new();
     }
     let queries = queries_of(&world.agent, template, built_in_arguments(&key, &stable, candidate.as_ref()));

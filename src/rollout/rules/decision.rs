@@ -30,10 +30,6 @@ pub fn due(agent: &AgentContext<'_>, next: &Transition) -> Option<Decision> {
     if agent.state != (RolloutState { background, untold, ..next.state.with_observations_of(&agent.state) }) {
         return None;
     }
-    // The pass that pushes a revert reads this record from the cluster.
-    if next.state.is_revert_left_by_other_version() && !agent.state.is_revert_left_by_other_version() {
-        return None;
-    }
     about_version(agent, next).or_else(|| {
         let moved = agent.world.overlay.moved.as_ref().filter(|_| next.state.active.is_none())?;
         let decision = Decision::new(&agent.key, agent.edited_object(), Outcome::FollowsBase, moved.title.clone());

@@ -13,7 +13,7 @@ use crate::rollout::state::measurements::TemplateVersion;
 
 /// The `live` template as it is in git, if the rollout has begun to measure with it.
 pub fn as_recorded(world: &World, live: &Object) -> Option<Object> {
-    let (state, rollout) = (world.recorded_state(), AgentRuntime::read(&world.agent).ok()?.rollout?);
+    let (state, rollout) = (world.state.clone(), AgentRuntime::read(&world.agent).ok()?.rollout?);
     let of_step = match &state.active.as_ref()?.phase {
         Phase::Stepping(progress) => progress.analysis.as_ref().map(|analysis| &analysis.template),
         Phase::AwaitingPromotion { .. } | Phase::Promoting | Phase::RollingBack { .. } => None,

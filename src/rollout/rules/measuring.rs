@@ -133,13 +133,6 @@ impl<'a> Measuring<'a> {
             since,
         });
         let before = record.evidence();
-        if metric.verdict.is_some() && record.taken() > 0 && before.is_none() {
-            // The API server has dropped the evidence, so the samples would never add up.
-            self.note_problem(
-                "the installed CRD of AgentRollouts has no `evidence`; update it, and restart the rollout".to_owned(),
-            );
-            return Reading::Error;
-        }
         let judged = measured.map(|it| (it.candidate.at, judge(metric, it, MetricRecords::of(record, &*others))));
         let due = match judged {
             Some((at, Ok(mut values))) => {

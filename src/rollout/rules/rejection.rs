@@ -129,9 +129,6 @@ pub(super) fn forget_other_mode(agent: &AgentContext<'_>, state: &mut RolloutSta
 /// Records that the revert of the deployed version waits for a person.
 pub(super) fn note_left_revert(agent: &AgentContext<'_>, next: &mut Transition) {
     next.state.pods.running.left_revert = left_revert(agent, &next.state);
-    if next.state.is_revert_left_by_other_version() && !agent.state.is_revert_left_by_other_version() {
-        next.wake_by(agent.now);
-    }
 }
 
 /// The first version of Serin that has left the revert counts.
@@ -143,9 +140,7 @@ fn left_revert(agent: &AgentContext<'_>, state: &RolloutState) -> Option<LeftRev
     } else if blockers.left_revert.as_ref() == Some(rollout) {
         Some(LeftRevert::by_this_version(rollout.clone()))
     } else {
-        // The status can still be about the version before.
-        let is_known = agent.state.deployed_rejection().is_some_and(|known| known.rollout == *rollout);
-        (blockers.has_old_left_revert && is_known).then(|| LeftRevert { rollout: rollout.clone(), by: None })
+        None
     }
 }
 

@@ -232,8 +232,7 @@ pub enum WaitCause {
     Problem,
     /// The AgentRollout.
     State,
-    /// Anything else, such as a reason of a later version.
-    #[serde(other)]
+    /// Anything else.
     Other,
 }
 

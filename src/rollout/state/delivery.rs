@@ -76,8 +76,7 @@ pub enum ChangeState {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UnfinishedPromotion {
     pub version: Digest,
-    /// They have no verdict yet. The logs list them as `Released`, because 0.6.0 could not read
-    /// another state after a downgrade.
+    /// The logs list them as `Released`, but they have no verdict until the promotion ends.
     pub commits: BTreeSet<CommitSha>,
 }
 

@@ -6,17 +6,17 @@
 //! stays as it is while a change settles, and while the agent is suspended.
 //!
 //! For example, with a tool that reports commits, the change A is promoted, B fails, and R reverts
-//! B. The names in parentheses are the JSON keys:
+//! B:
 //!
 //! | Field | A is stable | B is deployed | R is pushed | R is deployed |
 //! |---|---|---|---|---|
-//! | `version.revision` (`revision`) | A | B | B | R |
-//! | `version.commit` (`commit`) | A | B | B | none |
-//! | `version.revert` (`isReverted`, `revert`) | none | none | committed | deployed R |
-//! | `changes.pushed` (`searched`) | A | B | R | R |
-//! | `changes.applied` (`applied`) | A | B | B | R |
-//! | `stable.origin` (`stable`) | A | A | A | R |
-//! | `stable.applied` (`good`) | A | A | A | R |
+//! | `version.revision` | A | B | B | R |
+//! | `version.commit` | A | B | B | none |
+//! | `version.revert` | none | none | committed | deployed R |
+//! | `changes.pushed` | A | B | R | R |
+//! | `changes.applied` | A | B | B | R |
+//! | `stable.origin` | A | A | A | R |
+//! | `stable.applied` | A | A | A | R |
 
 use std::collections::BTreeSet;
 
@@ -32,50 +32,66 @@ use crate::ids::{CommitSha, Digest};
 
 /// `status.followed` of an AgentRollout.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "StoredRecord", into = "StoredRecord")]
+#[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct DeployRecord {
     /// Replaced when the Deployment gets another version. `None`: it has never had a valid one.
+    #[serde(skip_serializing_if = "is_default")]
     pub version: Option<DeployedVersion>,
     /// Updated when git or the tool moves on.
+    #[serde(skip_serializing_if = "is_default")]
     pub changes: LastChanges,
     /// Updated when the recorded version is the stable one.
+    #[serde(skip_serializing_if = "is_default")]
     pub stable: StableCommits,
     /// The releases between stable and `version`, oldest first.
+    #[serde(skip_serializing_if = "is_default")]
     pub replaced: Vec<ReplacedRelease>,
+    #[serde(skip_serializing_if = "is_default")]
     pub tests: Option<ChangedTests>,
+    #[serde(skip_serializing_if = "is_default")]
     pub delivery: DeliveryRecord,
     /// The engine sets this.
     pub mode: RolloutMode,
 }
 
 /// The version that the Deployment and its ConfigMaps have.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub struct DeployedVersion {
     pub digest: Digest,
     /// The commit that the tool was applying when this version appeared. `None`: the tool
     /// reported no commit, or still reported the commit of the previous, unproven version. While
     /// `commit` is unknown, a later annotation of a pipeline can replace this value.
+    #[serde(default, skip_serializing_if = "is_default")]
     pub revision: Option<CommitSha>,
     /// The newest change that has made this version, by the last clear search. It stays after a
     /// promotion. `None`: no search was clear, or the version was stable when it appeared. Without
     /// `revertPaths`, it is the first `revision`.
+    #[serde(default, skip_serializing_if = "is_default")]
     pub commit: Option<CommitSha>,
     /// The commits that it has added to the release before, or else the suspects, newest first.
     /// Empty once it is stable.
+    #[serde(default, skip_serializing_if = "is_default")]
     pub commits: Vec<CommitSha>,
     /// The most steps that a rollout of it has completed. The engine sets this.
+    #[serde(default, skip_serializing_if = "is_default")]
     pub passed_steps: usize,
+    #[serde(default, skip_serializing_if = "is_default")]
     pub revert: RevertProgress,
     /// The last change on the branch when this version appeared. `None`: it appeared as stable.
+    #[serde(default, skip_serializing_if = "is_default")]
     pub appeared_at: Option<CommitSha>,
     /// The revisions that the tool was applying then, and that are no commits of the branch.
+    #[serde(default, skip_serializing_if = "is_default")]
     pub foreign: BTreeSet<String>,
 }
 
 /// How far a revert in git has come, whether Serin or a person has committed it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub enum RevertProgress {
     /// No revert is known.
+    #[default]
     None,
     /// Git has undone this version. Ends when the tool deploys that, or git has the version again.
     Committed,
@@ -85,31 +101,41 @@ pub enum RevertProgress {
 }
 
 /// How far git and the tool have come. All are empty without `revertPaths`.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct LastChanges {
     /// The last change on the branch.
+    #[serde(skip_serializing_if = "is_default")]
     pub pushed: Option<CommitSha>,
     /// The last change that the tool has completely applied. `None`: it has never reported one.
+    #[serde(skip_serializing_if = "is_default")]
     pub applied: Option<CommitSha>,
     /// Why `applied` is not `pushed`, unless the tool only has to fetch that commit.
+    #[serde(skip_serializing_if = "is_default")]
     pub unconfirmed: Option<String>,
     /// The changes of a chart or an artifact that the release may lack, although its parent has
     /// applied a later change. Newest first.
+    #[serde(skip_serializing_if = "is_default")]
     pub overtaken: Vec<CommitSha>,
 }
 
 /// Where the search for the cause of a later version ends.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct StableCommits {
     /// Stable is from this commit or an earlier one, so none of them is blamed. It is the first
     /// on the branch of: the version's `commit`, `revision` and `appeared_at`, the previous value,
     /// `pushed`, and the tip.
+    #[serde(skip_serializing_if = "is_default")]
     pub origin: Option<CommitSha>,
     /// The last value of [`LastChanges::applied`] with which the Deployment was still stable.
+    #[serde(skip_serializing_if = "is_default")]
     pub applied: Option<CommitSha>,
     /// The last known revisions of other sources with which the Deployment was still stable.
+    #[serde(skip_serializing_if = "is_default")]
     pub foreign: BTreeSet<String>,
     /// The same for a digest of the spec of its Application, Kustomization or HelmRelease.
+    #[serde(skip_serializing_if = "is_default")]
     pub spec: Option<String>,
 }
 
@@ -214,131 +240,5 @@ impl RolloutState {
         self.followed
             .as_ref()
             .is_some_and(|record| record.is_reverted() && record.changes.applied == record.changes.pushed)
-    }
-}
-
-/// The JSON of a [`DeployRecord`].
-#[derive(Default, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-struct StoredRecord {
-    #[serde(skip_serializing_if = "Option::is_none")]
-    digest: Option<Digest>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    revision: Option<CommitSha>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    commit: Option<CommitSha>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    searched: Option<CommitSha>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    applied: Option<CommitSha>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    good: Option<CommitSha>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    stable: Option<CommitSha>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    revert: Option<CommitSha>,
-    is_reverted: bool,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    appeared_at: Option<CommitSha>,
-    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    foreign: BTreeSet<String>,
-    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    good_foreign: BTreeSet<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    good_spec: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    unconfirmed: Option<String>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    overtaken: Vec<CommitSha>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    commits: Vec<CommitSha>,
-    #[serde(skip_serializing_if = "is_default")]
-    passed_steps: usize,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    replaced: Vec<ReplacedRelease>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    tests: Option<ChangedTests>,
-    #[serde(skip_serializing_if = "is_default")]
-    delivery: DeliveryRecord,
-    #[serde(skip_serializing_if = "is_default")]
-    in_place: bool,
-}
-
-impl From<StoredRecord> for DeployRecord {
-    fn from(stored: StoredRecord) -> Self {
-        let StoredRecord {
-            digest,
-            revision,
-            commit,
-            searched,
-            applied,
-            good,
-            stable,
-            revert,
-            is_reverted,
-            appeared_at,
-            foreign,
-            good_foreign,
-            good_spec,
-            unconfirmed,
-            overtaken,
-            commits,
-            passed_steps,
-            replaced,
-            tests,
-            delivery,
-            in_place,
-        } = stored;
-        let revert = if is_reverted {
-            RevertProgress::Committed
-        } else {
-            revert.map_or(RevertProgress::None, RevertProgress::Deployed)
-        };
-        Self {
-            version: digest.map(|digest| DeployedVersion {
-                digest,
-                revision,
-                commit,
-                commits,
-                passed_steps,
-                revert,
-                appeared_at,
-                foreign,
-            }),
-            replaced,
-            tests,
-            delivery,
-            mode: RolloutMode::from_stored(in_place),
-            changes: LastChanges { pushed: searched, applied, unconfirmed, overtaken },
-            stable: StableCommits { origin: stable, applied: good, foreign: good_foreign, spec: good_spec },
-        }
-    }
-}
-
-impl From<DeployRecord> for StoredRecord {
-    fn from(record: DeployRecord) -> Self {
-        Self {
-            digest: record.digest().cloned(),
-            revision: record.revision().cloned(),
-            commit: record.commit().cloned(),
-            revert: record.deployed_revert().cloned(),
-            is_reverted: record.is_reverted(),
-            commits: record.version.iter().flat_map(|version| version.commits.clone()).collect(),
-            passed_steps: record.version.as_ref().map_or(0, |version| version.passed_steps),
-            replaced: record.replaced,
-            tests: record.tests,
-            delivery: record.delivery,
-            in_place: record.mode.to_stored(),
-            searched: record.changes.pushed,
-            applied: record.changes.applied,
-            good: record.stable.applied,
-            stable: record.stable.origin,
-            appeared_at: record.version.as_ref().and_then(|version| version.appeared_at.clone()),
-            foreign: record.version.map(|version| version.foreign).unwrap_or_default(),
-            good_foreign: record.stable.foreign,
-            good_spec: record.stable.spec,
-            unconfirmed: record.changes.unconfirmed,
-            overtaken: record.changes.overtaken,
-        }
     }
 }

@@ -1,16 +1,13 @@
-//! Serde helpers for the fields of the state.
+//! The version of the stored format, and serde helpers for the fields of the state.
 
-use serde::de::DeserializeOwned;
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use serde_json::{Value, json};
+use serde::{Serialize, Serializer};
+use serde_json::json;
+
+/// The format of the state and of the status branch. [`stored`](crate::stored) migrates earlier ones.
+pub const FORMAT_VERSION: u64 = 2;
 
 pub(super) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
-}
-
-/// Reads an invalid value as the default, so that the rest of the state is not lost with it.
-pub fn or_default<'de, D: Deserializer<'de>, T: DeserializeOwned + Default>(from: D) -> Result<T, D::Error> {
-    Ok(T::deserialize(Value::deserialize(from)?).unwrap_or_default())
 }
 
 /// Keeps the order that the status branch has, so that an upgrade rewrites no file there.

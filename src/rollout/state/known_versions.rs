@@ -20,7 +20,6 @@ use crate::api::workload::RolloutMode;
 use crate::ids::{CommitSha, Digest, RolloutId};
 use crate::object::Object;
 use crate::rollout::state::candidates::{CandidateVersion, Promotion, RejectedCandidate, ReleaseCommit};
-use crate::rollout::state::format::or_default;
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::releases::{PastRelease, ReleaseRun};
 
@@ -47,10 +46,10 @@ pub struct ProvenVersion {
     #[serde(skip_serializing_if = "Option::is_none")]
     before_candidate: Option<Version>,
     /// Its release, and since when stable runs it.
-    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "or_default")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     release: Option<ReleaseRun>,
     /// The releases before it. Only the last proven version has them.
-    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "or_default")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     past_releases: Option<Vec<PastRelease>>,
 }
 
@@ -150,7 +149,8 @@ impl RolloutState {
         }
     }
 
-    /// Serin 0.1.0 recorded no pod fields. For such a state, takes them from the `live` agent.
+    /// If the last proven version has no pod fields, takes them from the `live` agent. An agent gets
+    /// its steps, or comes into git, after that version was proven.
     pub fn assume_pods_of(&mut self, live: &Object) {
         if self.last_proven().is_some_and(|last| !last.has_pods())
             && has_steps(live)

@@ -14,7 +14,7 @@ use crate::ids::{MetricValue, Uid};
 use crate::object::{Object, short_hash};
 use crate::rollout::state::cases::{FailedCase, TestedCases, name_cases};
 use crate::rollout::state::confirmation::Confirmation;
-use crate::rollout::state::pairwise::{NOT_WORSE, PairwiseResult};
+use crate::rollout::state::pairwise::PairwiseResult;
 use crate::rollout::state::response_changes::ResponseChanges;
 use crate::rollout::state::transcript::CaseTranscript;
 use crate::text::{inert, shorten};
@@ -66,7 +66,7 @@ pub struct TakenMeasurement {
     /// The results of test conversations.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cases: Option<TestedCases>,
-    /// The result of `pairwise`. Stored data can lack it, so read it with [`PairwiseResult::of`].
+    /// The result of `pairwise`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pairwise: Option<PairwiseResult>,
     /// The cases with a miss, if the measurement has failed or waits for a person.
@@ -150,9 +150,9 @@ impl MetricRecord {
         }
     }
 
-    /// Whether it has results of `pairwise`. Without that field, only the condition shows it.
+    /// Whether it has results of `pairwise`.
     pub fn is_pairwise(&self) -> bool {
-        self.last.iter().any(|taken| taken.pairwise.is_some()) || self.condition == NOT_WORSE
+        self.last.iter().any(|taken| taken.pairwise.is_some())
     }
 
     /// What all samples so far show, if the metric has a `verdict`.
@@ -173,13 +173,7 @@ impl MetricRecord {
     /// The failed cases behind the last value. With a verdict, these are the cases of all
     /// measurements. The cases of a [`PairwiseResult`] are not among them.
     pub fn failed_cases(&self) -> impl Iterator<Item = &FailedCase> {
-        let count = if self.is_pairwise() {
-            0
-        } else if self.evidence().is_some() {
-            self.last.len()
-        } else {
-            1
-        };
+        let count = if self.evidence().is_some() { self.last.len() } else { 1 };
         self.last.iter().rev().take(count).flat_map(|taken| &taken.cases).flat_map(|cases| &cases.failed)
     }
 

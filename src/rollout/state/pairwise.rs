@@ -1,14 +1,11 @@
 //! The result of a pairwise comparison, and its form as a measurement.
-//!
-//! A measurement has the result in `pairwise`. Its `value` and `cases` encode the result too, for
-//! readers that do not know that field, and for a CRD that prunes it.
 
 use std::fmt;
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::cases::{FailedCase, MAX_NAMED, QuotedAnswers, StableResult, TestedCases};
+use super::cases::{MAX_NAMED, QuotedAnswers};
 use super::measurements::{MAX_FAILED_CASES, MetricRecord, TakenMeasurement};
 use crate::api::analysis::conversation::MAX_ALL_TURNS;
 use crate::api::analysis::pairwise::findings::{PairFindings, TieReason};
@@ -105,68 +102,23 @@ impl PairwiseResult {
                 mean: self.mean_score(),
                 standing,
             }),
-            cases: Some(stored.encode_cases()),
+            cases: None,
             pairwise: Some(stored),
             transcripts: Vec::new(),
         }
     }
 
     /// The last result in a record. `None`: it is of another kind, or its counts are invalid.
-    ///
-    /// A decoded result never enters the record. Serin would otherwise write it again and again to
-    /// an object whose CRD prunes it.
     pub fn of(record: &MetricRecord) -> Option<Self> {
-        let taken = record.last.last()?;
-        let result = match &taken.pairwise {
-            Some(result) => result.clone(),
-            None if record.is_pairwise() => Self {
-                standing: taken.evidence.map(|evidence| evidence.standing),
-                ..Self::decode(taken.value, taken.cases.as_ref()?)?
-            },
-            None => return None,
-        };
-        if result.tally.total() as usize > MAX_ALL_TURNS {
-            return None;
-        }
-        Some(result)
+        let result = record.last.last()?.pairwise.as_ref()?;
+        (result.tally.total() as usize <= MAX_ALL_TURNS).then(|| result.clone())
     }
 
     /// A win scores 1, a tie 0.5, and a loss 0.
     fn mean_score(&self) -> MetricValue {
         let lead = f64::from(self.tally.wins) - f64::from(self.tally.losses);
         let score = 0.5 + lead / f64::from(2 * self.tally.total().max(1));
-        // Four digits tell the wins of the largest number of cases apart.
         MetricValue::new((score * 1e4).round() / 1e4).unwrap_or(MetricValue::ZERO)
-    }
-
-    /// `passed` counts the wins and ties. `failed` lists losses and wins, and `stable` says which.
-    fn encode_cases(&self) -> TestedCases {
-        let failed = self.cases.iter().map(|case| FailedCase {
-            case: case.name.clone(),
-            assertion: case.winner().to_owned(),
-            stable: if case.is_lost() { StableResult::Passed } else { StableResult::Failed },
-            answers: case.answers.clone(),
-        });
-        TestedCases {
-            total: self.tally.total(),
-            passed: self.tally.wins + self.tally.ties,
-            failed: failed.collect(),
-            ..TestedCases::default()
-        }
-    }
-
-    /// The inverse of [`Self::mean_score`] and [`Self::encode_cases`].
-    fn decode(mean_score: MetricValue, encoded: &TestedCases) -> Option<Self> {
-        let half_points = (mean_score.get() * 2.0 * f64::from(encoded.total)).round() as u32;
-        let wins = half_points.checked_sub(encoded.passed)?;
-        let losses = encoded.total.checked_sub(encoded.passed)?;
-        let ties = encoded.passed.checked_sub(wins)?;
-        let cases = encoded.failed.iter().map(|failed| ComparedCase {
-            name: failed.case.clone(),
-            outcome: if failed.stable == StableResult::Passed { PairOutcome::Loss } else { PairOutcome::Win },
-            answers: failed.answers.clone(),
-        });
-        Some(Self { tally: PairTally { losses, wins, ties }, cases: cases.collect(), ..Self::default() })
     }
 
     pub(super) fn without_answers(mut self) -> Self {
@@ -216,48 +168,8 @@ mod tests {
     }
 
     #[test]
-    fn the_field_pairwise_takes_precedence_over_the_value_and_the_condition() {
-        let stored = json!({"losses": 1, "wins": 2, "ties": 3, "cases": [{"name": "a", "outcome": "loss"}]});
-        for condition in [NOT_WORSE, "other words"] {
-            assert_eq!(json!(PairwiseResult::of(&record_with(condition, &stored))), stored);
-        }
-    }
-
-    #[test]
-    fn a_record_without_the_field_is_decoded_and_stays_unchanged() {
-        let record = record_with(NOT_WORSE, &Value::Null);
-        assert_eq!(json!(PairwiseResult::of(&record)), json!({"losses": 0, "wins": 0, "ties": 9}));
-        assert_eq!(json!(record)["last"][0].get("pairwise"), None);
-    }
-
-    #[test]
     fn impossible_counts_are_no_result() {
         let stored = json!({"losses": u32::MAX, "wins": 2, "ties": 0});
         assert_eq!(PairwiseResult::of(&record_with(NOT_WORSE, &stored)), None);
-    }
-
-    #[test]
-    fn each_tally_is_read_as_it_was_recorded() {
-        let cases = [PairOutcome::Loss, PairOutcome::Win].map(|outcome| ComparedCase {
-            name: format!("{outcome:?}"),
-            outcome,
-            answers: None,
-        });
-        for total in [0, 1, 7, 60, 499] {
-            for wins in 0..=total {
-                let losses = (total - wins) / 3;
-                let result = PairwiseResult {
-                    tally: PairTally { losses, wins, ties: total - wins - losses },
-                    cases: cases.to_vec(),
-                    standing: (wins == 1).then_some(Standing::Held),
-                    findings: Box::default(),
-                };
-                let mut record = MetricRecord::new("m", "q", NOT_WORSE);
-                record.add(result.to_measurement(Timestamp::UNIX_EPOCH, None), 5);
-                assert_eq!(PairwiseResult::of(&record).as_ref(), Some(&result));
-                record.last[0].pairwise = None;
-                assert_eq!(PairwiseResult::of(&record), Some(result));
-            }
-        }
     }
 }

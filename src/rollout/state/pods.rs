@@ -37,7 +37,6 @@ pub struct PodRecord {
     /// How many pods of the agent fit into a quota that has refused more.
     #[serde(skip_serializing_if = "is_default")]
     pub room: Option<u32>,
-    /// It is not only about pods, but the CRD of 0.6.0 would prune it anywhere else.
     #[serde(skip_serializing_if = "is_default")]
     pub standstill: Option<Standstill>,
     #[serde(skip_serializing_if = "is_default")]

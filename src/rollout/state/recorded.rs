@@ -1,5 +1,5 @@
-//! The whole state of an agent, and how it is read and written. A new field also needs an entry in
-//! the AgentRollout CRD, or the API server prunes it.
+//! The whole state of an agent, and how it is written. A new field also needs an entry in the
+//! AgentRollout CRD, or the API server prunes it.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::active::{ActiveRollout, Phase, PhaseName, StepPosition};
 use super::background::BackgroundProgress;
 use super::followed::DeployRecord;
-use super::format::{is_default, or_default, with_sorted_keys};
+use super::format::{FORMAT_VERSION, is_default, with_sorted_keys};
 use super::known_versions::ProvenVersion;
 use super::pods::PodRecord;
 use super::routing::{RouteRecord, Routing};
@@ -69,26 +69,16 @@ pub struct RolloutState {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub load_balancer: Option<ReplacedLoadBalancer>,
     /// The failures of pods, and the timers that depend on pods.
-    #[serde(skip_serializing_if = "is_default", deserialize_with = "or_default")]
+    #[serde(skip_serializing_if = "is_default")]
     pub pods: PodRecord,
     /// What the proxies have objected to during the rollout.
-    #[serde(rename = "gateway", skip_serializing_if = "is_default", deserialize_with = "or_default")]
+    #[serde(rename = "gateway", skip_serializing_if = "is_default")]
     pub objections: RouteRecord,
-    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "or_default")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub followed: Option<Box<DeployRecord>>,
 }
 
 impl RolloutState {
-    /// Reads the state of `agent` from its AgentRollout.
-    pub fn read(agent: &Object, agent_rollout: Option<&Object>) -> Self {
-        Self::read_or(agent, agent_rollout, &Self::default())
-    }
-
-    /// Like [`Self::read`]. Without a state that can be read, it is `remembered`.
-    pub fn read_or(agent: &Object, agent_rollout: Option<&Object>, remembered: &Self) -> Self {
-        recorded_state(agent, agent_rollout).unwrap_or_else(|| remembered.clone())
-    }
-
     /// This state with the observations in `other`. No decision waits until they are recorded.
     pub fn with_observations_of(&self, other: &Self) -> Self {
         Self { pods: other.pods.clone(), objections: other.objections.clone(), ..self.clone() }
@@ -145,6 +135,7 @@ impl RolloutState {
     /// The status to write: the state, and a summary for `kubectl get` that Serin never reads.
     pub fn to_status(&self) -> Value {
         let mut status = serde_json::to_value(self).expect("the state has only string keys");
+        status["formatVersion"] = FORMAT_VERSION.into();
         status["summary"] = self.summary();
         status
     }
@@ -208,16 +199,6 @@ impl RolloutState {
         all.extend(background.filter_map(|record| record.summary(AnalysisPlace::Background)));
         all
     }
-}
-
-/// The state that the AgentRollout of `agent` has. `None` if no state was written yet. One that
-/// cannot be read counts as lost, for example after a downgrade of Serin.
-pub fn recorded_state(agent: &Object, agent_rollout: Option<&Object>) -> Option<RolloutState> {
-    let status = agent_rollout.filter(|object| belongs_to(object, agent))?.at("/status")?;
-    let mut state = RolloutState::deserialize(status).ok()?;
-    state.leave_in_place_with(agent);
-    state.assume_pods_of(agent);
-    Some(state)
 }
 
 /// Whether `agent` owns this AgentRollout. It may also be a copy, or that of a deleted agent with

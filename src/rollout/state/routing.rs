@@ -7,7 +7,6 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::api::{GatewayRouting, IstioRouting};
 use crate::ids::Weight;
 
 /// How many pods each version needs.
@@ -21,7 +20,7 @@ pub struct Replicas {
 
 /// How a rollout splits the traffic.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "StoredRouting", into = "StoredRouting")]
+#[serde(rename_all = "camelCase")]
 pub enum Routing {
     /// The spec has no `trafficRouting`, so weights have no effect.
     Unrouted,
@@ -98,45 +97,6 @@ impl Routing {
     }
 }
 
-/// A [`Routing`] in the status. The first routers have a short form, and any other is `Routes`.
-#[derive(Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-enum StoredRouting {
-    Unrouted,
-    ReplicaWeighted,
-    Mesh,
-    External(IstioRouting),
-    Gateway(GatewayRouting),
-    Routes(Routes),
-}
-
-impl From<StoredRouting> for Routing {
-    fn from(stored: StoredRouting) -> Self {
-        match stored {
-            StoredRouting::Unrouted => Self::Unrouted,
-            StoredRouting::ReplicaWeighted => Self::ReplicaWeighted,
-            StoredRouting::Mesh => Self::routes("mesh", ()),
-            StoredRouting::External(istio) => Self::routes("external", istio),
-            StoredRouting::Gateway(route) => {
-                Self::Routes(Routes { mode: "gateway".to_owned(), settings: json!(route), bypasses_service: true })
-            }
-            StoredRouting::Routes(routes) => Self::Routes(routes),
-        }
-    }
-}
-
-impl From<Routing> for StoredRouting {
-    fn from(routing: Routing) -> Self {
-        match routing {
-            Routing::Unrouted => Self::Unrouted,
-            Routing::ReplicaWeighted => Self::ReplicaWeighted,
-            Routing::Routes(routes) => {
-                Self::deserialize(json!({&routes.mode: routes.settings})).unwrap_or(Self::Routes(routes))
-            }
-        }
-    }
-}
-
 /// The objections of proxies to the routes during a rollout. Empty for healthy routes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -165,24 +125,6 @@ mod tests {
         let candidate = Weight::new(percent).unwrap().nearest_pods(total);
         let stable = total - candidate;
         (candidate, stable, Weight::from_pods(candidate, stable).percent())
-    }
-
-    #[test]
-    fn each_routing_is_read_as_it_was_stored_and_released_modes_keep_their_form() {
-        let bypassing =
-            |mode: &str, settings| Routing::Routes(Routes { mode: mode.into(), settings, bypasses_service: true });
-        let istio = IstioRouting::read(&json!({"virtualService": {"name": "web"}}));
-        for (routing, stored) in [
-            (Routing::routes("mesh", ()), json!("mesh")),
-            (Routing::routes("external", &istio), json!({"external": istio})),
-            (bypassing("gateway", json!({"httpRoute": "web"})), json!({"gateway": {"httpRoute": "web"}})),
-            (Routing::ReplicaWeighted, json!("replicaWeighted")),
-            (bypassing("later", Value::Null), json!({"routes": {"mode": "later", "bypassesService": true}})),
-            (Routing::Unrouted, json!("unrouted")),
-        ] {
-            assert_eq!(json!(routing), stored);
-            assert_eq!(Routing::deserialize(stored).unwrap(), routing);
-        }
     }
 
     #[test]

@@ -1,8 +1,9 @@
 //! `status.details` of an AgentRuntime: the facts behind its messages, for the commands.
 //!
-//! A field is missing if it does not apply, if a release before 0.6.0 wrote the status, or if the
-//! installed CRD lacks it. `report/old` then finds the fact in the conditions and their texts.
+//! A field is missing if it does not apply. If the installed CRD lacks `status.details`, as that of
+//! Omnia does, the summary of the AgentRollout has them.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use jiff::SignedDuration;
@@ -11,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::verdict::ReleaseVerdict;
 use crate::ids::CommitSha;
 use crate::object::{Object, short_hash};
-use crate::rollout::state::format::or_default;
+use crate::rollout::state::recorded::belongs_to;
 use crate::text::counted;
 
 /// How long the status can lack a change that [`ReleaseDetails::id`] does not show, such as a new
@@ -61,9 +62,7 @@ pub struct ReleaseDetails {
     pub id: String,
     /// The message of the condition, without the id.
     pub message: String,
-    /// `None`: a release before 0.7.0 has written the status, or a later one an unknown cause.
-    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "or_default")]
-    pub verdict: Option<ReleaseVerdict>,
+    pub verdict: ReleaseVerdict,
     /// Why Serin does not apply the manifest. The verdict can have a more urgent cause.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refusal: Option<String>,
@@ -123,6 +122,19 @@ pub enum RevertState {
     },
     /// No version is rejected, or git has its revert.
     NotNeeded,
+}
+
+/// The `agent` with its details, also if only its AgentRollout has them.
+pub fn with_details<'a>(agent: &'a Object, agent_rollout: Option<&Object>) -> Cow<'a, Object> {
+    let own = agent_rollout.filter(|object| belongs_to(object, agent));
+    match own.and_then(|object| object.at("/status/summary/details")) {
+        Some(details) if agent.at("/status/details").is_none() => {
+            let mut agent = agent.clone();
+            agent.set(&["status", "details"], details.clone());
+            Cow::Owned(agent)
+        }
+        Some(_) | None => Cow::Borrowed(agent),
+    }
 }
 
 impl StatusDetails {

@@ -72,7 +72,5 @@ fn rejected_image<'a>(agent: &AgentContext<'_>, state: &'a RolloutState) -> Opti
 /// Whether a candidate had this image, and its stable version another one. Of a version, the status
 /// branch has only the names.
 fn has_brought(candidate: &CandidateVersion, image: &str) -> bool {
-    // Releases before 0.6.0 recorded this only in the title.
-    let has_new_image = candidate.has_new_image.unwrap_or_else(|| candidate.title.contains(&format!("{image} (was ")));
-    candidate.version == image && has_new_image
+    candidate.version == image && candidate.has_new_image == Some(true)
 }

@@ -1,4 +1,4 @@
-//! What the status says about the revert of a rejected version. The 0.5.0 CLI reads these texts.
+//! What the status says about the revert of a rejected version.
 
 use super::details::RevertState;
 use super::report::{is_in_review, joined, not_pushed};
@@ -77,7 +77,6 @@ pub(super) fn reverting(agent: &AgentContext<'_>, next: &Transition) -> Option<S
     Some(match agent.world.version_origin {
         VersionOrigin::Git => format!("git still has {title}; {REVERTING}"),
         VersionOrigin::Cluster(_) if !agent.mode.pushes_reverts() => SEARCHING.to_owned(),
-        // `serin wait` of 0.4.0 waits for the revert only with these words.
         VersionOrigin::Cluster(_) if has_commit_to_revert(agent, &next.state, rejected) => {
             format!("{DEPLOYMENT_HAS}, {title}; the rollback is not in git yet, and {REVERTING}")
         }

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 
 use super::Bench;
 use crate::object::{Kind, Object};
+use crate::rollout::RolloutState;
 use crate::rollout::engine::evaluate;
 use crate::rollout::input::world::World;
 
@@ -81,7 +82,8 @@ fn an_invalid_recorded_state_causes_no_panic() {
         for (text, state) in spoiled(bench.world.live[index].at("/status").unwrap()) {
             let mut world = bench.world.clone();
             Arc::make_mut(&mut world.live[index]).set(&["status"], state);
-            assert_no_panic(&world, &bench, &text);
+            let Ok(state) = RolloutState::read(&world.agent, Some(&world.live[index])) else { continue };
+            assert_no_panic(&World { state, ..world }, &bench, &text);
         }
     }
 }

@@ -97,10 +97,12 @@ impl Bench {
 
     /// Evaluates once and carries out the plan.
     pub(super) fn pass(&mut self) -> Evaluation {
+        self.world.state = self.state();
         let evaluation = evaluate(&self.world, self.now);
         for action in evaluation.plan.writes() {
             self.perform(&action.write);
         }
+        self.world.state = self.state();
         self.facts.extend(evaluation.facts.iter().cloned());
         evaluation
     }
@@ -229,7 +231,7 @@ impl Bench {
     /// The recorded state.
     pub(super) fn state(&self) -> RolloutState {
         let recorded = self.world.live.iter().find(|object| object.is_of(&Kind::AGENT_ROLLOUT));
-        RolloutState::read(&self.world.agent, recorded.map(AsRef::as_ref))
+        RolloutState::read(&self.world.agent, recorded.map(AsRef::as_ref)).unwrap()
     }
 
     /// Deletes the AgentRollout.

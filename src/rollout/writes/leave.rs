@@ -72,7 +72,7 @@ fn why_needed(world: &World, objects: &ToolObjects) -> Option<String> {
     if !objects.has_pods() {
         return Some(format!("until Deployment {} has ready pods; set its replicas above 0", world.agent.name()));
     }
-    let routings = external::in_use(&world.recorded_state(), AgentRuntime::read(&world.agent).ok().as_ref());
+    let routings = external::in_use(&world.state, AgentRuntime::read(&world.agent).ok().as_ref());
     if routings.iter().any(|routing| external::can_fall_back(world, routing)) {
         return None;
     }

@@ -31,9 +31,12 @@ pub fn plan_record(agent: &AgentContext<'_>, next: &Transition, waits_for: Optio
         let recorded = live.at("/status").unwrap_or(&Value::Null);
         let mut desired = state.to_status();
         let scale = autoscaler::prepare_scale(agent, live);
-        // An earlier CRD drops this field, so its write must not keep that of the scale waiting.
-        if let Some(waits_for) = waits_for.filter(|waits_for| !waits_for.is_null() && scale.is_none()) {
+        if let Some(waits_for) = waits_for.filter(|waits_for| !waits_for.is_null()) {
             desired["summary"]["waitsFor"] = waits_for;
+        }
+        // `plan_status` updates them.
+        if let Some(details) = recorded.pointer("/summary/details") {
+            desired["summary"]["details"] = details.clone();
         }
         autoscaler::add_scale_status(agent, &mut desired);
         // Fields that somebody else added are removed, but an empty state is no reason for a write.
@@ -84,6 +87,7 @@ fn changes_only_metrics(patch: &Value) -> bool {
 /// Plans the write of the status of the AgentRuntime.
 pub fn plan_status(world: &World, mut status: Object, plan: &mut Plan) {
     let agent = world.agent.as_ref();
+    plan_details_in_summary(world, &status, plan);
     for field in &world.server.unknown_fields {
         if status.at(&format!("/{}", field.replace('.', "/"))).is_some() {
             status.set(&field.split('.').collect::<Vec<_>>(), Value::Null);
@@ -105,8 +109,38 @@ pub fn plan_status(world: &World, mut status: Object, plan: &mut Plan) {
     }
 }
 
-/// A change of only this count is written at once. If it started the delay, the next message would
-/// appear at another second than in the timelines of 0.6.0, which lacks the count.
+/// Keeps the details of a `status` in the AgentRollout while the CRD of AgentRuntimes lacks them.
+fn plan_details_in_summary(world: &World, status: &Object, plan: &mut Plan) {
+    let Some(live) = world.agent_rollout() else { return };
+    let desired = if world.server.prunes_details() { status.at("/status/details") } else { None };
+    let recorded = live.at("/status/summary/details");
+    let is_refused = world.server.refused_applies.get(&live.key()).is_some_and(|refused| !refused.is_due);
+    // Without a state, a summary alone would count as an empty state.
+    if desired == recorded || is_refused || live.at("/status").is_none() {
+        return;
+    }
+    let details = match (recorded, desired) {
+        (Some(recorded), Some(desired)) => merge_patch_between(recorded, desired),
+        _ => json!(desired),
+    };
+    match plan.record_mut() {
+        // A second write would conflict with the first one.
+        Some(Write::Patch(record)) if record.part == Part::Status => {
+            record.patch["status"]["summary"]["details"] = details;
+        }
+        // That write starts another reconcile.
+        Some(_) => {}
+        None => {
+            if let Some(patch) =
+                MergePatch::of(live, Part::Status, json!({"status": {"summary": {"details": details}}}))
+            {
+                plan.add(Stage::Record, Write::Patch(Box::new(patch)));
+            }
+        }
+    }
+}
+
+/// A change of only this count is written at once, so that it does not delay the next message.
 fn differ_only_in_old_pods(written: &Object, status: &Object) -> bool {
     let count = "/status/details/oldStablePods";
     let without_count = |status: &Object| {

@@ -43,7 +43,7 @@ pub(super) fn plan(world: &World, now: Timestamp, plan: &mut Plan) -> Option<Str
     let scaled = Autoscaling::read(agent.spec()).and_then(|_| world.agent_rollout()?.integer("/spec/replicas"));
     let in_git = AgentRuntime::read(agent).ok()?.total_replicas();
     let replicas = scaled.unwrap_or(in_git.into()).max(i64::from(in_git.min(1)));
-    let of_rollout = world.recorded_state().active.and_then(|_| awaits_proxies(world, now, plan));
+    let of_rollout = world.state.active.as_ref().and_then(|_| awaits_proxies(world, now, plan));
     if let Some(why) = of_rollout.or_else(|| end_candidate(world, replicas, plan)) {
         return Some(why.to_owned());
     }
@@ -102,14 +102,14 @@ const RELEASED: &str = "released";
 
 /// When all proxies follow the released routes. `None`: they do, or the time is not recorded yet.
 pub fn routes_effective_at(world: &World, now: Timestamp) -> Option<Timestamp> {
-    let since = world.recorded_state().routes.filter(|routes| routes.revision == RELEASED)?.since;
+    let since = world.state.routes.as_ref().filter(|routes| routes.revision == RELEASED)?.since;
     Some(after(since, PROPAGATION_TIME)).filter(|at| *at > now)
 }
 
 /// Records when the routes were released. The candidate keeps its pods until the proxies follow.
 pub(super) fn awaits_proxies(world: &World, now: Timestamp, plan: &mut Plan) -> Option<&'static str> {
-    let (state, live) = (world.recorded_state(), world.agent_rollout()?);
-    let is_new = state.routes?.revision != RELEASED;
+    let live = world.agent_rollout()?;
+    let is_new = world.state.routes.as_ref()?.revision != RELEASED;
     if is_new && !world.server.refused_applies.contains_key(&live.key()) {
         plan.add(Stage::Record, record_release(world, now)?);
     } else {

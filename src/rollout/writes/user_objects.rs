@@ -60,7 +60,7 @@ pub fn plan_deletion(world: &World, now: Timestamp, plan: &mut Plan) -> Option<S
     if !has_finalizer(&world.agent) {
         return None;
     }
-    let (state, spec) = (world.recorded_state(), AgentRuntime::read(&world.agent).ok());
+    let (state, spec) = (world.state.clone(), AgentRuntime::read(&world.agent).ok());
     let agent = RoutedAgent { object: &world.agent, state: &state, spec: spec.as_ref() };
     let released = ROUTERS.iter().flat_map(|router| router.release(world, agent));
     let refused = plan_patches(world, released.map(|object| (Stage::TakeWeight, object)).collect(), plan);

@@ -77,7 +77,7 @@ fn a_promotion_in_review_needs_a_person_and_a_name_that_a_shell_would_run_gets_n
         let agent = AgentKey::new("shop", name);
         let message =
             format!("all steps completed: the promotion is not in git yet: waiting for the merge of {request}");
-        let status = json!({"version": 1, "agent": agent, "phase": "awaiting promotion", "message": message});
+        let status = json!({"version": 2, "agent": agent, "phase": "awaiting promotion", "message": message});
         let view = Some(AgentView::of_branch(&serde_json::from_value(status).unwrap()));
         let links = RepositoryLinks::of_address("https://git.example.com/team/config");
         let (root, place, now) = (String::new(), String::new(), Timestamp::UNIX_EPOCH);
@@ -95,9 +95,9 @@ fn a_promotion_in_review_needs_a_person_and_a_name_that_a_shell_would_run_gets_n
 fn the_commands_name_the_config_branch_and_the_commit_that_undoes_a_promotion() {
     let render = |is_edit: bool, revert: Value| {
         let agent = AgentKey::new("shop", "bot");
-        let status = json!({"version": 1, "agent": agent, "phase": "idle", "message": "promoted"});
+        let status = json!({"version": 2, "agent": agent, "phase": "idle", "message": "promoted"});
         let rollout = json!({
-            "version": 1, "agent": agent, "rollout": "r", "candidate": "2", "outcome": "promoted", "revert": revert,
+            "version": 2, "agent": agent, "rollout": "r", "candidate": "2", "outcome": "promoted", "revert": revert,
             "startedAt": "2026-01-08T10:00:00Z", "endedAt": "2026-01-08T10:01:00Z",
             "configCommit": "a".repeat(40), "decisionCommit": if is_edit { "a" } else { "b" }.repeat(40),
             "start": {"stable": {}, "candidate": {}, "isEdit": is_edit},
@@ -145,7 +145,7 @@ fn a_comparison_shows_both_answers_as_text() {
 fn an_agent_without_a_prompt_pack_is_not_told_to_publish_one() {
     let agent = AgentKey::new("shop", "bot");
     let conditions = json!([{"type": "FrameworkReady", "status": "True", "reason": "FrameworkImageResolved"}]);
-    let status = json!({"version": 1, "agent": agent, "phase": "idle", "conditions": conditions});
+    let status = json!({"version": 2, "agent": agent, "phase": "idle", "conditions": conditions});
     let view = Some(AgentView::of_branch(&serde_json::from_value(status).unwrap()));
     let now = Timestamp::UNIX_EPOCH;
     let frame = PageFrame { root: String::new(), place: String::new(), now, overview: None, outdated: None };
@@ -156,7 +156,7 @@ fn an_agent_without_a_prompt_pack_is_not_told_to_publish_one() {
 #[test]
 fn the_list_warns_of_stable_pods_that_may_run_another_version() {
     let agent = AgentKey::new("shop", "bot");
-    let status = json!({"version": 1, "agent": agent, "phase": "idle", "details": {"oldStablePods": 2}});
+    let status = json!({"version": 2, "agent": agent, "phase": "idle", "details": {"oldStablePods": 2}});
     let view = AgentView::of_branch(&serde_json::from_value(status).unwrap());
     let overview = AgentOverview::default().with_agents([(agent, Arc::new(ListedAgent::new(view, None)))].into());
     let now = Timestamp::UNIX_EPOCH;

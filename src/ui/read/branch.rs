@@ -153,5 +153,5 @@ async fn read_file<T: DeserializeOwned>(
 ) -> Result<T, String> {
     let failure = |why: String| format!("cannot read {path}: {why}");
     let document = read_blob(repository, blob).await.map_err(|error| failure(Chain(&error).to_string()))?;
-    document.map_err(failure)
+    document.map_err(|why| failure(why.to_string()))
 }

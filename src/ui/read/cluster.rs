@@ -70,12 +70,13 @@ impl ClusterAgents {
     ) -> Result<Option<ListedAgent>, ClusterError> {
         let Some(agent) = self.cluster.get(&ObjectKey::agent(key)).await? else { return Ok(None) };
         let recorded = if_readable(self.cluster.get(&ObjectKey::agent_rollout(key)).await)?;
-        let state = RolloutState::read(&agent, recorded.as_deref());
+        // The view shows why a state cannot be read.
+        let state = RolloutState::read(&agent, recorded.as_deref()).ok();
         let mut objects = Vec::from_iter(recorded);
         for deployment in deployment_keys(&agent) {
             objects.extend(self.cluster.get(&deployment).await?);
         }
-        if state.active.is_some() {
+        if state.as_ref().is_some_and(|state| state.active.is_some()) {
             let service = ObjectKey::new(Kind::SERVICE, &key.namespace, service_name(&agent));
             objects.extend(if_readable(self.cluster.get(&service).await)?);
             if !routes.contains_key(&key.namespace) {
@@ -85,7 +86,7 @@ impl ClusterAgents {
             objects.extend(routes.values().flatten().cloned());
         }
         let view = AgentView::of_cluster(&agent, &objects, now);
-        Ok(Some(ListedAgent::new(view, RolloutStart::of(&agent, &state))))
+        Ok(Some(ListedAgent::new(view, state.and_then(|state| RolloutStart::of(&agent, &state)))))
     }
 
     /// Whether the watches of these namespaces deliver changes.

@@ -293,7 +293,8 @@ async fn without_any_push_releases_are_promoted_and_rolled_back_and_reverts_can_
         site.edit("deployments", AGENT, &deployment).await;
         site.announce();
         site.until("Serin has fetched the release", || async {
-            site.get("agentrollouts", AGENT).await.unwrap_or_default()["status"]["followed"]["searched"] == commit
+            site.get("agentrollouts", AGENT).await.unwrap_or_default()["status"]["followed"]["changes"]["pushed"]
+                == commit
         })
         .await;
     };
@@ -371,7 +372,7 @@ async fn a_new_pod_finds_a_commit_that_was_deployed_before_its_first_fetch() {
     site.edit("deployments", AGENT, &json!({"metadata": {"annotations": {"serin.dev/revision": commit}}})).await;
     site.start_with_flags(&flags).await;
     wait();
-    assert_eq!(site.get("agentrollouts", AGENT).await.unwrap()["status"]["followed"]["searched"], commit);
+    assert_eq!(site.get("agentrollouts", AGENT).await.unwrap()["status"]["followed"]["changes"]["pushed"], commit);
 }
 
 #[tokio::test]

@@ -13,7 +13,8 @@ use serin::object::{Object, ObjectKey};
 use serin::report::AgentStatus;
 use serin::rollout::RolloutState;
 use serin::rollout::rules::on_edit::rolls_out_edits;
-use serin::status_branch::{parse, status_path};
+use serin::status_branch::status_path;
+use serin::stored::read_document;
 
 use super::agent_invariants::AgentInvariants;
 use super::at_rest::stable_deployment;
@@ -211,7 +212,7 @@ pub(super) fn agent(name: &str) -> AgentKey {
 pub(super) fn state(cluster: &SimulatedCluster, agent: &AgentKey) -> RolloutState {
     let recorded = cluster.live(&ObjectKey::agent_rollout(agent));
     let live = cluster.live(&ObjectKey::agent(agent));
-    live.map(|live| RolloutState::read(&live, recorded.as_deref())).unwrap_or_default()
+    live.map(|live| RolloutState::read(&live, recorded.as_deref()).unwrap()).unwrap_or_default()
 }
 
 /// How many pods the agent should have in both versions together.
@@ -231,7 +232,7 @@ pub(super) fn total_replicas(cluster: &SimulatedCluster, agent: &AgentKey) -> Op
 /// What the status branch has for a new cluster.
 pub(super) fn published_state(repository: &SimulatedRepository, agent: &AgentKey) -> Option<RolloutState> {
     let tip = repository.tip(&BranchName::new("serin/status/simulation"))?;
-    let status: AgentStatus = parse(repository.files(&tip).get(&status_path(agent))?).ok()?;
+    let status: AgentStatus = read_document(repository.files(&tip).get(&status_path(agent))?).ok()?;
     status.state.map(|state| *state)
 }
 

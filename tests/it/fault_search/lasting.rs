@@ -12,7 +12,8 @@ use serin::object::{Kind, ObjectKey, Part};
 use serin::report::{AgentHealth, AgentStatus};
 use serin::rollout::ClusterManifest;
 use serin::simulation::Simulation;
-use serin::status_branch::{parse, status_path};
+use serin::status_branch::status_path;
+use serin::stored::read_document;
 
 use super::at_rest::stable_deployment;
 use super::invariants::{manifest, state, total_replicas};
@@ -105,7 +106,8 @@ pub(super) fn check(simulation: &mut Simulation, refusals: &Refusals, has_neighb
     let Simulation { cluster, repository, branch, clock, .. } = &*simulation;
     let tip = repository.tip(&BranchName::new("serin/status/simulation"));
     let files = tip.map(|tip| repository.files(&tip)).unwrap_or_default();
-    let status = |agent: &AgentKey| files.get(&status_path(agent)).map(|file| parse::<AgentStatus>(file).unwrap());
+    let status =
+        |agent: &AgentKey| files.get(&status_path(agent)).map(|file| read_document::<AgentStatus>(file).unwrap());
     let page = files.get(&TreePath::new("README.md")).map(|page| String::from_utf8_lossy(page)).unwrap_or_default();
     let neighbour = status(&AgentKey::new("base", "neighbour")).map(|it| (it.health(), it.stable_version));
     if has_neighbour && neighbour != Some((AgentHealth::Healthy, Some("2.0.0".to_owned()))) {

@@ -10,7 +10,8 @@ use serin::ids::{AgentKey, BranchName, TreePath};
 use serin::object::ObjectKey;
 use serin::report::{AgentStatus, RolloutHistory, RolloutOutcome};
 use serin::simulation::Simulation;
-use serin::status_branch::{history_path, parse, status_path};
+use serin::status_branch::{history_path, status_path};
+use serin::stored::read_document;
 
 use super::repository::{Branches, Files, serin_without_cluster};
 use super::snapshot::STATUS_BRANCH;
@@ -45,7 +46,7 @@ fn status_files(simulation: &Simulation) -> Files {
 }
 
 fn status(files: &Files, name: &str) -> AgentStatus {
-    parse(files[status_path(&agent(name)).as_str()].as_bytes()).unwrap()
+    read_document(files[status_path(&agent(name)).as_str()].as_bytes()).unwrap()
 }
 
 /// The paths of the histories of an agent.
@@ -90,7 +91,8 @@ fn its_histories_and_last_outcomes_stay_on_the_status_branch() {
     assert_ne!(before["quickstart/support-agent/status.yaml"], after["quickstart/support-agent/status.yaml"]);
     assert_eq!(status(&after, "support-agent").last_outcome, status(&before, "support-agent").last_outcome);
     for path in before.keys().filter(|path| path.contains("/history/")) {
-        let [before, after] = [&before, &after].map(|files| parse::<RolloutHistory>(files[path].as_bytes()).unwrap());
+        let [before, after] =
+            [&before, &after].map(|files| read_document::<RolloutHistory>(files[path].as_bytes()).unwrap());
         assert_eq!((after.started_at, after.steps, after.events), (before.started_at, before.steps, before.events));
         assert!(before.outcome.is_none() || before.outcome == after.outcome, "{path}");
     }
@@ -102,5 +104,5 @@ fn its_rollout_in_progress_starts_again() {
     let [earlier, current] = [&before, &after].map(|files| status(files, "paused").rollout.unwrap().id);
     assert_ne!(earlier, current);
     let history = &after[history_path(&agent("paused"), &earlier).as_str()];
-    assert_eq!(parse::<RolloutHistory>(history.as_bytes()).unwrap().outcome, Some(RolloutOutcome::Restarted));
+    assert_eq!(read_document::<RolloutHistory>(history.as_bytes()).unwrap().outcome, Some(RolloutOutcome::Restarted));
 }

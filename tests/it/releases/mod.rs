@@ -147,7 +147,7 @@ fn stop_in_each_phase() -> Simulation {
 fn state(simulation: &Simulation, name: &str) -> RolloutState {
     let live = |key: &ObjectKey| simulation.cluster.live(key);
     let (agent, rollout) = (ObjectKey::agent(&agent(name)), ObjectKey::agent_rollout(&agent(name)));
-    RolloutState::read(&live(&agent).unwrap(), live(&rollout).as_deref())
+    RolloutState::read(&live(&agent).unwrap(), live(&rollout).as_deref()).unwrap()
 }
 
 /// The specs of all Deployments.
@@ -161,7 +161,7 @@ fn histories(simulation: &Simulation) -> Vec<RolloutHistory> {
     let tip = simulation.repository.tip(&BranchName::new(snapshot::STATUS_BRANCH)).unwrap();
     let files = simulation.repository.files(&tip);
     let histories = files.iter().filter(|(path, _)| path.as_str().contains("/history/"));
-    histories.map(|(_, text)| status_branch::parse(text).unwrap()).collect()
+    histories.map(|(_, text)| serin::stored::read_document(text).unwrap()).collect()
 }
 
 /// A simulation with everything that a release left behind, in which Serin does not run yet.

@@ -34,7 +34,7 @@ impl AgentTest {
 
     pub(super) fn last_rejection(&self) -> RejectedCandidate {
         let recorded = self.live(Kind::AGENT_ROLLOUT, "agent");
-        RolloutState::read(&self.live_agent().unwrap(), recorded.as_deref()).rejected.pop().unwrap()
+        RolloutState::read(&self.live_agent().unwrap(), recorded.as_deref()).unwrap().rejected.pop().unwrap()
     }
 
     /// Commits the annotations of `serin retry --accept`, and releases a `prompt`.
@@ -55,7 +55,7 @@ impl AgentTest {
         self.release("brief", prompt, 400);
         self.deploy();
         self.run_for(60);
-        parse(self.last_history().as_bytes()).unwrap()
+        read_document(self.last_history().as_bytes()).unwrap()
     }
 }
 
@@ -86,7 +86,7 @@ fn a_rejection_names_its_commit_its_case_and_the_command_and_git_has_the_whole_c
         )
     );
     assert!(test.repository.log(&test.branch)[0].message.contains("--accept"));
-    let history: RolloutHistory = parse(test.last_history().as_bytes()).unwrap();
+    let history: RolloutHistory = read_document(test.last_history().as_bytes()).unwrap();
     assert!(history.name().starts_with(commit.short()) && history.cause() == rejection.cause());
     let [case] = &history.metrics[0].record.last[0].transcripts[..] else { panic!("{history:?}") };
     assert_eq!(
@@ -144,7 +144,7 @@ fn a_release_that_is_deployed_before_serin_fetches_it_gets_its_name_later() {
         test.cluster.edit("helm", &key(Kind::CONFIG_MAP, "prompt"), edit).unwrap();
         test.run_for(seconds);
         let name =
-            |test: &AgentTest| parse::<RolloutHistory>(test.last_history().as_bytes()).unwrap().name().to_owned();
+            |test: &AgentTest| read_document::<RolloutHistory>(test.last_history().as_bytes()).unwrap().name().to_owned();
         assert!(name(&test).contains("edited (digest "), "{}", name(&test));
         let commit = test.set("brief", prompt);
         test.run_for(30);

@@ -125,7 +125,7 @@ fn the_label_shows_that_plain_helm_has_deployed_a_new_version_of_the_chart() {
     let good = test.in_git(VALUES);
     test.release("brief", "rude", 60);
     assert_eq!(test.in_git(VALUES), good, "{}", test.message());
-    assert_eq!(test.live(Kind::AGENT_ROLLOUT, "agent").unwrap().at("/status/followed/applied"), None);
+    assert_eq!(test.live(Kind::AGENT_ROLLOUT, "agent").unwrap().at("/status/followed/changes/applied"), None);
 }
 
 #[test]

@@ -336,6 +336,9 @@ fn commits_after_restart(left_by: Option<Value>) -> usize {
     test.assert_status(Degraded, "these suspects");
     if let Some(version) = left_by {
         test.rewrite_status(Kind::AGENT_ROLLOUT, |status| {
+            if !version.is_string() {
+                status.as_object_mut().unwrap().remove("formatVersion");
+            }
             let pods = status["pods"].as_object_mut().unwrap();
             let mut left = pods.remove("leftRevert").unwrap();
             left["by"] = version.clone();

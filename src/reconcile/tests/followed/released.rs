@@ -9,6 +9,7 @@ use crate::reconcile::follow::live::release_id;
 use crate::report::release_result::{AwaitedRelease, ReleaseWait};
 use crate::report::wait::ChangeResult;
 use crate::rollout::input::deployed::ReleaseId;
+use crate::rollout::status::details::with_details;
 
 impl AgentTest {
     fn live_release(&self) -> Option<ReleaseId> {
@@ -29,7 +30,10 @@ impl AgentTest {
     }
 
     pub(super) fn poll(&self, wait: &mut ReleaseWait) -> String {
-        format!("{:?}", wait.result(self.live_release().as_ref(), self.live_agent().as_deref()))
+        let recorded = self.live(Kind::AGENT_ROLLOUT, "agent");
+        let live = self.live_agent();
+        let agent = live.as_deref().map(|live| with_details(live, recorded.as_deref()));
+        format!("{:?}", wait.result(self.live_release().as_ref(), agent.as_deref()))
     }
 
     pub(super) fn result_of_live_release(&self) -> ChangeResult {
@@ -156,4 +160,26 @@ fn a_refused_service_fails_the_wait() {
         test.patch(Kind::SERVICE, &json!({"spec": spec}));
         test.assert_verdict(verdict);
     }
+}
+
+#[test]
+fn the_verdict_is_in_the_agent_rollout_if_the_crd_has_no_details() {
+    let test = installed();
+    test.cluster.set_admission(Box::new(|object| match object.at("/status/details") {
+        Some(_) => Err(".status.details: field not declared in schema".to_owned()),
+        None => Ok(()),
+    }));
+    let mut test = joined(test, "replicas: 2", STEPS);
+    let commit = test.release("bot:1", "bot:2", 10);
+    test.assert_result(&commit, "Pending");
+    test.run_for(600);
+    assert_eq!(test.live_agent().unwrap().at("/status/details"), None);
+    test.assert_result(&commit, "Live");
+    let published: AgentStatus =
+        crate::stored::read_document(test.published("prod/agent/status.yaml").as_bytes()).unwrap();
+    assert_eq!(published.verdict().unwrap(), test.view().status.verdict().unwrap());
+
+    let revision = test.cluster.revision();
+    test.run_for(600);
+    assert_eq!(test.cluster.revision(), revision);
 }

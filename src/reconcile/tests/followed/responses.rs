@@ -106,7 +106,7 @@ fn in_place_a_release_is_compared_with_the_last_good_one_also_after_a_restart() 
     app.assert(Healthy, "True", "");
     app.test.restart();
     let recorded = app.test.live(Kind::AGENT_ROLLOUT, "agent");
-    let state = RolloutState::read(&app.test.live_agent().unwrap(), recorded.as_deref());
+    let state = RolloutState::read(&app.test.live_agent().unwrap(), recorded.as_deref()).unwrap();
     let remembered = json!(state.release_check().unwrap().evidence.responses).to_string();
     assert!(remembered.contains("related") && !remembered.contains("animal"), "{remembered}");
 

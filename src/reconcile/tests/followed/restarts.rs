@@ -82,7 +82,10 @@ fn a_restart_neither_hides_nor_delays_the_return_to_a_proven_version() {
     test.deploy();
     test.run_for(1);
     let revert = test.repository.tip(&test.branch).unwrap();
-    assert_eq!(test.live(Kind::AGENT_ROLLOUT, "agent").unwrap().text("/status/followed/commit"), Some(revert.as_str()));
+    assert_eq!(
+        test.live(Kind::AGENT_ROLLOUT, "agent").unwrap().text("/status/followed/version/commit"),
+        Some(revert.as_str())
+    );
     assert_eq!(test.versions(), ["2 bot:1.0.0 brief", "none"]);
     assert_eq!(test.started_rollouts(), 1);
 }

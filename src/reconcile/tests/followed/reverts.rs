@@ -20,7 +20,10 @@ fn a_bad_prompt_gets_no_traffic_and_one_commit_reverts_it_beside_later_edits() {
 }
 
 fn deployed_revert(test: &AgentTest) -> Option<CommitSha> {
-    serde_json::from_value(test.live(Kind::AGENT_ROLLOUT, "agent")?.at("/status/followed/revert")?.clone()).unwrap()
+    serde_json::from_value(
+        test.live(Kind::AGENT_ROLLOUT, "agent")?.at("/status/followed/version/revert/deployed")?.clone(),
+    )
+    .unwrap()
 }
 
 #[test]

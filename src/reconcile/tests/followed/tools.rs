@@ -58,7 +58,7 @@ impl AgentTest {
     fn is_tip_deployed(&mut self) -> bool {
         self.run_for(30);
         let tip = self.repository.tip(&self.branch).unwrap();
-        self.live(Kind::AGENT_ROLLOUT, "agent").unwrap().text("/status/followed/applied") == Some(tip.as_str())
+        self.live(Kind::AGENT_ROLLOUT, "agent").unwrap().text("/status/followed/changes/applied") == Some(tip.as_str())
     }
 }
 
@@ -240,8 +240,9 @@ pub(super) fn with_overtaken_commit() -> AgentTest {
 
 #[test]
 fn a_later_commit_confirms_an_edit_of_the_chart_only_with_a_new_chart_version() {
-    let overtaken =
-        |test: &AgentTest| test.live(Kind::AGENT_ROLLOUT, "agent").unwrap().at("/status/followed/overtaken").cloned();
+    let overtaken = |test: &AgentTest| {
+        test.live(Kind::AGENT_ROLLOUT, "agent").unwrap().at("/status/followed/changes/overtaken").cloned()
+    };
     let mut test = with_overtaken_commit();
     let edit = test.repository.log(&test.branch).remove(1).sha;
     test.set("shop", "store");

@@ -119,7 +119,7 @@ fn set_switch(test: &AgentTest, name: &str, switch: &str, value: &str) {
 
 fn state(test: &AgentTest, name: &str) -> RolloutState {
     let agent = test.live(Kind::AGENT_RUNTIME, name).unwrap();
-    RolloutState::read(&agent, test.live(Kind::AGENT_ROLLOUT, name).as_deref())
+    RolloutState::read(&agent, test.live(Kind::AGENT_ROLLOUT, name).as_deref()).unwrap()
 }
 
 fn stop_in_each_state() -> AgentTest {

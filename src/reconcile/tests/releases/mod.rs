@@ -228,15 +228,17 @@ impl AgentTest {
     fn upgrade_from(&mut self, release: &Path) {
         self.follow();
         let before = self.kept_by_upgrades();
+        let tip = self.repository.tip(&self.branch);
         self.restart();
         self.run_for(5);
+        assert_eq!(self.repository.tip(&self.branch), tip, "{}", release.display());
         let after = self.kept_by_upgrades();
         assert_eq!(Vec::from_iter(after.keys()), Vec::from_iter(before.keys()), "{}", release.display());
         for (key, mut fields) in before {
             // Up to 0.5.0, only the active rollout has the number of passed steps.
-            let passed = "/3/3/passedSteps";
+            let passed = "/3/3/version/passedSteps";
             if fields.pointer(passed).is_none() && after[&key].pointer(passed).is_some() {
-                fields[3][3]["passedSteps"] = fields[3][0]["stepsDone"].clone();
+                fields[3][3]["version"]["passedSteps"] = fields[3][0]["stepsDone"].clone();
             }
             assert_eq!(after[&key], fields, "{}: {key}", release.display());
         }
@@ -247,7 +249,9 @@ impl AgentTest {
         // Restored pods are new, so only the start of their instability stays the same.
         let state = ["active", "proven", "rejected", "followed", "pods/suspended", "pods/candidate/instability/since"];
         let fields = |object: &Object| {
-            let state = state.map(|field| object.at(&format!("/status/{field}")));
+            let status = object.at("/status").filter(|_| object.is_of(&Kind::AGENT_ROLLOUT));
+            let status = json!(status.map(|status| crate::stored::read_status(status, object).unwrap()));
+            let state = state.map(|field| status.pointer(&format!("/{field}")).cloned());
             json!([object.at("/metadata/uid"), object.at("/spec"), object.at("/data"), state])
         };
         let objects = self.cluster.all_objects().into_iter().filter(|object| KINDS.contains(&object.kind()));

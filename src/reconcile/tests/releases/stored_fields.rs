@@ -3,10 +3,9 @@
 //! `states.yaml` of a release has statuses of AgentRollouts that its tests and scenarios wrote.
 //! They have the fields that its snapshots lack.
 
-use serde::Deserialize as _;
-
 use super::*;
 use crate::rollout::state::recorded::RolloutState;
+use crate::stored::read_status;
 
 const FILES: [&str; 5] =
     ["cluster.yaml", "workloads/cluster.yaml", "chart/cluster.yaml", "followed/cluster.yaml", "states.yaml"];
@@ -79,20 +78,59 @@ fn includes(written: &Value, stored: &Value) -> bool {
     }
 }
 
+fn read(status: &Value) -> RolloutState {
+    read_status(status, &Object::bare(&ObjectKey::new(Kind::AGENT_RUNTIME, "prod", "agent"))).unwrap()
+}
+
+fn scalars(value: &Value) -> Vec<&Value> {
+    match value {
+        Value::Object(fields) => fields.values().flat_map(scalars).collect(),
+        Value::Array(items) => items.iter().flat_map(scalars).collect(),
+        scalar => vec![scalar],
+    }
+}
+
+/// Format 1 repeats the field `pairwise` of a measurement in its `cases`.
+fn remove_encoded_pairs(value: &mut Value) {
+    match value {
+        Value::Object(fields) if fields.contains_key("pairwise") && fields.contains_key("at") => {
+            drop(fields.remove("cases"))
+        }
+        Value::Object(fields) => fields.values_mut().for_each(remove_encoded_pairs),
+        Value::Array(items) => items.iter_mut().for_each(remove_encoded_pairs),
+        _ => {}
+    }
+}
+
 #[test]
 fn each_field_of_the_stored_state_is_in_a_fixture() {
     let of_empty_state = unset_fields(&[RolloutState::default()]);
     assert!(of_empty_state.contains(&"RolloutState.followed".to_owned()));
     assert!(of_empty_state.contains(&"StepTimers.suspended".to_owned()));
 
-    let states = Vec::from_iter(stored_states().iter().map(|stored| RolloutState::deserialize(stored).unwrap()));
+    let states = Vec::from_iter(stored_states().iter().map(read));
     assert_eq!(unset_fields(&states), NEVER_STORED, "store each new field in a fixture of this version");
 }
 
 #[test]
 fn each_stored_state_is_read_whole() {
-    for stored in stored_states() {
-        let written = RolloutState::deserialize(&stored).unwrap().to_status();
-        assert!(includes(&written, &stored), "stored: {stored}\nwritten: {written}");
+    for mut stored in stored_states() {
+        let written = read(&stored).to_status();
+        if stored["formatVersion"].is_null() {
+            // Format 2 has these values under other names.
+            for path in ["/followed", "/active/routing"] {
+                let Some(moved) = stored.pointer_mut(path) else { continue };
+                let migrated = written.pointer(path).unwrap();
+                let lost = Vec::from_iter(scalars(moved).into_iter().filter(|it| !scalars(migrated).contains(it)));
+                assert!(lost.iter().all(|value| value.is_boolean()), "{path} has lost {lost:?}");
+                *moved = migrated.clone();
+            }
+            remove_encoded_pairs(&mut stored);
+        }
+        assert!(
+            includes(&written, &stored),
+            "stored: {stored}
+written: {written}"
+        );
     }
 }

@@ -13,21 +13,17 @@ use crate::rollout::status::{delivery, release_check};
 const WITHDRAWN: &str = "rolled back before its verdict, by your tool or by a revert";
 
 impl ReleaseDetails {
-    /// The verdict on one of its commits. `None`: an earlier release has written the status, and
-    /// the commit has the verdict of the condition `Released`.
-    pub fn verdict_on(&self, commit: &CommitDetails) -> Option<ReleaseVerdict> {
-        let refusal = self.refusal.as_ref().map(|why| ReleaseVerdict::new(VerdictCause::ManifestRefused, why));
-        match &commit.progress {
-            CommitProgress::Deployed => self.verdict.clone(),
-            CommitProgress::Pending { message } => Some(ReleaseVerdict::new(VerdictCause::NotDeployed, message)),
-            CommitProgress::Failed { message } => Some(ReleaseVerdict::new(VerdictCause::CommitFailed, message)),
-            CommitProgress::Replaced => {
-                Some(ReleaseVerdict::new(VerdictCause::Replaced, "replaced by another release"))
-            }
+    /// The verdict on one of its commits.
+    pub fn verdict_on(&self, commit: &CommitDetails) -> ReleaseVerdict {
+        match (&commit.progress, &self.refusal) {
+            (CommitProgress::Deployed, _) => self.verdict.clone(),
+            (CommitProgress::Pending { message }, _) => ReleaseVerdict::new(VerdictCause::NotDeployed, message),
+            (CommitProgress::Failed { message }, _) => ReleaseVerdict::new(VerdictCause::CommitFailed, message),
+            (CommitProgress::Replaced, _) => ReleaseVerdict::new(VerdictCause::Replaced, "replaced by another release"),
             // The next step of a pipeline can depend on the manifest.
-            CommitProgress::Released if refusal.is_some() => refusal,
-            CommitProgress::Released => {
-                Some(ReleaseVerdict::new(VerdictCause::Succeeded, "was live; another release has followed"))
+            (CommitProgress::Released, Some(why)) => ReleaseVerdict::new(VerdictCause::ManifestRefused, why),
+            (CommitProgress::Released, None) => {
+                ReleaseVerdict::new(VerdictCause::Succeeded, "was live; another release has followed")
             }
         }
     }
@@ -176,7 +172,7 @@ mod tests {
             let commit = json!({"commit": "a", "state": progress, "message": ""});
             let release = json!({"id": "1", "message": "", "verdict": live, "refusal": refusal, "commits": [commit]});
             let release: ReleaseDetails = serde_json::from_value(release).unwrap();
-            assert_eq!(release.verdict_on(&release.commits[0]).unwrap().state, expected, "{progress} {refusal:?}");
+            assert_eq!(release.verdict_on(&release.commits[0]).state, expected, "{progress} {refusal:?}");
         }
     }
 }

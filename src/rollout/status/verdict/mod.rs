@@ -159,7 +159,7 @@ impl VerdictCause {
         !matches!(self, Self::AtRisk | Self::Scaling)
     }
 
-    /// The reason of the condition `Released`. Earlier releases of `serin wait` read it.
+    /// The reason of the condition `Released`.
     fn reason(self) -> Reason {
         match self.state() {
             _ if self == Self::NotObserved => Reason::NotObserved,

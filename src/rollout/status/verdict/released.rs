@@ -11,7 +11,7 @@ use crate::rollout::status::details::{ReleaseDetails, RevertState, StatusDetails
 
 const KIND: ConditionType = ConditionType::Released;
 
-/// The message while a change settles. The 0.5.0 CLI checks for this text.
+/// The message while a change settles.
 pub const JUST_CHANGED: &str = "the Deployment or its ConfigMaps have just changed";
 
 /// The same for any kind of workload.
@@ -69,7 +69,7 @@ pub(in crate::rollout::status) fn render(
         siblings: next.state.release_check().map(|check| check.release.templates()).unwrap_or_default(),
         commits: commits::of_revert_paths(agent, &next.state, revert, &verdict),
         other_commits: commits::of_other_files(agent, &next.state),
-        verdict: Some(verdict),
+        verdict,
     };
     Released { condition: Some(condition), details: Some(details) }
 }

@@ -55,6 +55,9 @@ spec:
               description: The rollout state. If this state is lost, a rollout in progress restarts from its first step.
               type: object
               properties:
+                formatVersion:
+                  description: The version of the stored format. Serin stops an agent whose state is invalid or has a newer format.
+                  type: integer
                 summary:
                   description: A human-readable summary, also shown by `kubectl get`. No decision depends on this field.
                   type: object
@@ -63,6 +66,10 @@ spec:
                     step: { type: string, description: "The current step and the number of steps, such as 2/4." }
                     candidate: { type: string, description: The candidate's pack name and version. }
                     lastResult: { type: string, description: The result of the last rollout. }
+                    details:
+                      description: The AgentRuntime's `status.details`, stored here if the AgentRuntime CRD lacks that field.
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
                     waitsFor:
                       description: The AgentRuntime's `status.rollout.waitsFor`, stored here if the AgentRuntime CRD lacks that field.
                       type: object
