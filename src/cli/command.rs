@@ -33,13 +33,13 @@ pub enum Command {
     Check(check::CheckArgs),
     /// Run a RolloutAnalysis's test conversations against a running agent
     #[command(before_help = eval::EXAMPLES, after_help = eval::HELP)]
-    Eval(eval::EvalCommand),
+    Eval(eval::EvalArgs),
     /// Test rollout rules against scenario files, without a cluster
     #[command(before_help = test::EXAMPLES)]
     Test(test::TestArgs),
     /// Simulate a push, and show the resulting rollouts and commits
     #[command(before_help = preview::EXAMPLES, after_help = preview::HELP)]
-    Preview(preview::PreviewCommand),
+    Preview(preview::PreviewArgs),
     /// Show what a push would change in the cluster
     #[command(before_help = diff::EXAMPLES, after_help = diff::HELP)]
     Diff(diff::DiffArgs),
@@ -54,7 +54,7 @@ pub enum Command {
     Doctor(doctor::DoctorArgs),
     /// Wait for the result of a commit: live, rolled back, refused or replaced
     #[command(before_help = wait::EXAMPLES, after_help = wait::HELP)]
-    Wait(wait::WaitCommand),
+    Wait(wait::WaitArgs),
     /// List agents, or show one agent with its steps, pods and decisions
     #[command(before_help = status::EXAMPLES)]
     Status(status::StatusArgs),
@@ -72,7 +72,7 @@ pub enum Command {
     Abort(abort::AbortArgs),
     /// Retry the last candidate that was rolled back
     #[command(before_help = retry::EXAMPLES, after_help = commit::HELP)]
-    Retry(retry::RetryCommand),
+    Retry(retry::RetryArgs),
     /// Suspend reconciliation of an agent, so that Serin does not undo kubectl changes
     #[command(before_help = suspend::EXAMPLES)]
     Suspend(suspend::SuspendArgs),
@@ -131,13 +131,13 @@ impl Command {
         match self {
             Self::Run(args) => run::run(&args, given, environment),
             Self::Demo(args) => demo::run(&args, &log()?),
-            Self::Preview(args) => args.run(&given, environment),
+            Self::Preview(args) => preview::run(&args, &given, environment),
             Self::Test(args) => test::run(&args, environment),
             Self::Doctor(args) => doctor::run(&args, given, environment),
             Self::Diff(args) => diff::run(args, given, environment),
             Self::Status(args) => status::run(&args, &given, environment),
             Self::Ui(args) => ui::run(&args, &given, environment),
-            Self::Wait(args) => args.run(&given, environment),
+            Self::Wait(args) => wait::run(&args, &given, environment),
             Self::Resume(args) => resume::run(&args, &given, environment),
             Self::Promote(args) => args.run(&given, environment),
             Self::Abort(args) => args.run(&given, environment),

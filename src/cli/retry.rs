@@ -23,9 +23,9 @@ Examples:
   serin retry shop/bot                                 restart the version that was rolled back
   serin retry shop/bot --accept 'refunds take 7 days'  the same, without the tests that it failed";
 
-/// The released [`CommitArgs`], and later flags.
+/// Flags of `serin retry`.
 #[derive(Debug, clap::Args)]
-pub struct RetryCommand {
+pub struct RetryArgs {
     #[command(flatten)]
     common: CommitArgs,
     /// Waive the cases and the comparison that this version failed, and say why. Required cases and
@@ -45,21 +45,15 @@ fn parse_reason(text: &str) -> Result<String, String> {
     }
 }
 
-impl RetryCommand {
+impl RetryArgs {
     pub(super) fn run(&self, given: &GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
-        let Some(reason) = &self.accept else { return run(&self.common, given, environment) };
-        let plan = |agent: &AgentInGit| plan_acceptance(agent, reason);
+        let plan = |agent: &AgentInGit| match &self.accept {
+            Some(reason) => plan_acceptance(agent, reason),
+            None => plan(agent),
+        };
         let command = SteeringCommand { depth: CloneDepth::All, ..SteeringCommand::new(&plan) };
         commit::run(&self.common, given, environment, &command)
     }
-}
-
-/// Commits the candidate that was removed last.
-///
-/// # Errors
-/// If there is none, or the commit cannot be made or pushed.
-pub fn run(args: &CommitArgs, given: &GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
-    commit::run(args, given, environment, &SteeringCommand { depth: CloneDepth::All, ..SteeringCommand::new(&plan) })
 }
 
 pub(super) fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {

@@ -19,7 +19,6 @@ use crate::git::checkout::Checkout;
 use crate::git::working_tree::WorkingTree;
 use crate::ids::TreePath;
 use crate::settings::{Environment, SourceOptions};
-use crate::simulation::earlier_words::ComparedTimelines;
 use crate::simulation::scenario::is_scenario;
 use crate::simulation::scenario_file::Scenario;
 use crate::simulation::{ScenarioResult, StateObserver};
@@ -130,12 +129,11 @@ fn compare(place: &Path, timeline: String, update: bool) -> Result<(), TestFailu
     }
     // On Windows, git can change the line endings.
     let expected = text_of(fs::read(&expected_in)).unwrap_or_default().replace("\r\n", "\n");
-    let ComparedTimelines { recorded, current } = ComparedTimelines::new(&expected, timeline);
-    if current == recorded {
+    if timeline == expected {
         return Ok(());
     }
     let name = expected_in.file_name().unwrap_or_default().to_string_lossy().into_owned();
-    let diff = TextDiff::from_lines(&recorded, &current).unified_diff().header(&name, "this run").to_string();
+    let diff = TextDiff::from_lines(&expected, &timeline).unified_diff().header(&name, "this run").to_string();
     Err(TestFailure::Different(diff))
 }
 

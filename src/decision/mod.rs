@@ -88,7 +88,7 @@ pub enum AnalysisPlace {
     Background,
 }
 
-/// Stored data and released types have a field `step`, in which 0 is the background analysis.
+/// Stored data has a field `step`, in which 0 is the background analysis.
 impl AnalysisPlace {
     pub fn from_stored(step: usize) -> Self {
         if step == 0 { Self::Background } else { Self::Step(step) }

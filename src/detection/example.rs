@@ -154,7 +154,7 @@ impl ExampleRequest {
             guesses.extend(opened(&guesses[0], collection));
         }
         if self.is_multipart {
-            // These come last, because an older controller can only send a URL-encoded form.
+            // These come last, because a URL-encoded form needs no header in the tests.
             for mut guess in guesses.clone() {
                 guess["http"]["headers"]["content-type"] = MULTIPART.into();
                 guesses.push(guess);

@@ -58,7 +58,7 @@ pub struct ForwardedPort {
     runtime_class: Option<String>,
     /// Where to connect if a pod with a RuntimeClass refuses the forwarded connection.
     fallback: Option<IpAddr>,
-    /// Such an app may listen only on the address of its pod, which 0.6.0 has used.
+    /// Such an app may listen only on the address of its pod.
     is_tested_in_place: bool,
 }
 

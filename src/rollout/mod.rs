@@ -59,7 +59,6 @@ pub use rules::draining::uncounted_event;
 pub use rules::on_edit::ClusterManifest;
 pub use rules::pack_content::needed_pack_contents;
 pub use rules::pods::missing::PATIENCE;
-pub use rules::steps::analysis::beyond_limit;
 pub use rules::transition::WATCH_RETRY;
 pub use rules::waiting::Awaited;
 pub use state::StepPosition;

@@ -297,9 +297,6 @@ const SETTINGS: &[(&str, &[Setting])] = &[
     ]),
 ];
 
-/// Earlier names of flags, and their current ones. The help does not show them.
-const DEPRECATED_FLAGS: [(&str, &str); 2] = [("kinds", "allow-kind"), ("namespaces", "allow-namespace")];
-
 impl Setting {
     /// All settings.
     pub fn all() -> impl Iterator<Item = &'static Self> {
@@ -359,7 +356,6 @@ pub fn setting_flags(command: &str) -> Vec<Arg> {
         for setting in settings.iter().filter(|setting| setting.commands.split(' ').any(|name| name == command)) {
             let Some(flag) = setting.flag() else { continue };
             let arg = Arg::new(flag).long(flag).value_name(setting.value_name()).help_heading(*heading);
-            let arg = arg.aliases(DEPRECATED_FLAGS.iter().filter(|(_, now)| *now == flag).map(|(old, _)| *old));
             // `-h` fits on a screen without the many ways to log in.
             let is_login = ["sources[].credentials.", "sources[].host."].iter().any(|it| setting.key.starts_with(it));
             let arg = arg.hide_short_help(is_login && flag != "git-host");

@@ -5,7 +5,6 @@
 //! takes less than a second, each run is reproducible, and a fault can happen between any two
 //! reconciles.
 
-pub mod earlier_words;
 mod run;
 pub mod scenario;
 pub mod scenario_file;

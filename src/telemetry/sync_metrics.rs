@@ -126,12 +126,6 @@ impl SyncMetrics {
         registry.register("publish", "Pushes of decisions by result", metrics.publishes.clone());
         registry.register("reconciles", "Reconciles by result", metrics.passes.clone());
         registry.register("reconcile_duration_seconds", "Duration of reconciles", metrics.pass_duration.clone());
-        registry.register("passes", "Deprecated, use serin_reconciles_total", metrics.passes.clone());
-        registry.register(
-            "pass_duration_seconds",
-            "Deprecated, use serin_reconcile_duration_seconds",
-            metrics.pass_duration.clone(),
-        );
         registry.register("queue_depth", "Reconciles that wait for a worker", metrics.queue_depth.clone());
         registry.register("leader", "1 if this process leads, 0 if it stands by", metrics.leader.clone());
         registry.register(

@@ -51,25 +51,6 @@ fn followed(events: &str) -> tempfile::TempDir {
 }
 
 #[test]
-fn a_timeline_of_0_5_0_passes_unless_more_than_its_words_differ() {
-    let recorded =
-        fs::read_to_string(Path::new(ROOT).join("tests/fixtures/timelines/replaced-0.5.0.timeline")).unwrap();
-    let release =
-        |old, new| format!("{{edit: {{path: app/deployment.yaml, from: '{old}', to: '{new}'}}}}, {{deploy: app}}");
-    let directory = followed(&format!(
-        "{{deploy: app}}, {{wait: 1m}}, {}, {{wait: 1m}}, {}, {{wait: 10m}}",
-        release("bot:1.3", "bot:2"),
-        release("bot:2", "bot:3")
-    ));
-    for (timeline, code) in [(recorded.clone(), 0), (recorded.replace("pause 5m", "pause 6m"), 1)] {
-        fs::write(directory.path().join("test.timeline"), timeline).unwrap();
-        let output = serin_in(directory.path(), &["test"]);
-        assert_eq!(output.code, code, "{}", output.stdout);
-        assert!(!output.stdout.contains("replaced"), "the diff has only what differs: {}", output.stdout);
-    }
-}
-
-#[test]
 fn a_version_that_no_pod_ever_has_gets_a_warning() {
     let directory = followed(
         "{answer: {version: 'bot:1.3', text: days}}, {answer: {version: 'bot:1.03', text: Soon}}, {failPods: 'bot:9'}, \

@@ -38,7 +38,7 @@ struct SerinState {
     /// The namespace of its Lease.
     namespace: String,
     sources: SourcesStatus,
-    /// How it reads each source. Empty before 0.3.0.
+    /// How it reads each source.
     records: BTreeMap<SourceName, SourceRecord>,
     /// Since when it does not run.
     stopped_at: Option<Timestamp>,

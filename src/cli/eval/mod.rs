@@ -48,7 +48,8 @@ Exit codes: 0 all conditions met, 1 a condition failed, 2 invalid flags, tests o
 comparison lacks evidence";
 
 /// Flags of `serin eval`.
-#[derive(Clone, Debug, clap::Args)]
+#[derive(Debug, clap::Args)]
+#[command(args(setting_flags("eval")))]
 pub struct EvalArgs {
     /// RolloutAnalysis to run: a file, or a NAME or NAMESPACE/NAME to look up under the current
     /// directory
@@ -58,8 +59,8 @@ pub struct EvalArgs {
     /// Agent URL. ws:// and wss:// select the WebSocket facade; other URLs use the template's
     /// protocol. If no protocol is set, /ws is the facade, /functions/NAME a function, and any
     /// other path an OpenAI-compatible chat endpoint. A URL without a path gets the default path
-    #[arg(long, value_name = "URL")]
-    pub url: String,
+    #[arg(long, value_name = "URL", required_unless_present_any = ["rendered", "namespace", "yes"])]
+    pub url: Option<String>,
 
     /// Baseline agent to compare with, such as the stable version; it receives the same cases. Its
     /// results affect the exit code only with `confirm` or `pairwise`
@@ -91,15 +92,7 @@ pub struct EvalArgs {
     /// Output format: text, json or junit; progress is written to stderr
     #[arg(short, long, value_enum, default_value_t = EvalFormat::Text, hide_possible_values = true, value_name = "FORMAT")]
     pub output: EvalFormat,
-}
 
-/// The released [`EvalArgs`], and later flags.
-#[derive(Debug, clap::Args)]
-#[command(args(setting_flags("eval")))]
-#[command(mut_arg("url", |arg| arg.required(false).required_unless_present_any(["rendered", "namespace", "yes"]).default_value("").hide_default_value(true)))]
-pub struct EvalCommand {
-    #[command(flatten)]
-    common: EvalArgs,
     /// Instead of --url: start a temporary pod from up to 32 MiB of manifests (- for stdin), and
     /// test it with a running pod of the app as the baseline
     #[arg(long, value_name = "FILE", conflicts_with_all = ["url", "baseline_url"])]
@@ -118,11 +111,12 @@ pub struct EvalCommand {
     report: Option<PathBuf>,
 }
 
-impl EvalCommand {
+impl EvalArgs {
     fn stable_prompt(&self, here: &Path) -> Result<Option<String>, Failure> {
         self.prompt.as_ref().map(|file| read_prompt(&here.join(file))).transpose()
     }
 
+    /// Runs the cases, and prints the results. A case without an answer is no error.
     pub(super) fn run(&self, given: &GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
         let here = &environment.current_dir;
         // The tests cost money, so a wrong path must not show only after them.
@@ -135,8 +129,8 @@ impl EvalCommand {
             Some(file) => {
                 single_thread_runtime()?.block_on(rendered::run(self, file, here, &connection(given, environment)))
             }
-            None => run_at_urls(&self.common, self.stable_prompt(here)?, here, |name| std::env::var(name).ok())?
-                .print(self.common.output, self.report.as_deref()),
+            None => run_at_urls(self, self.stable_prompt(here)?, here, |name| std::env::var(name).ok())?
+                .print(self.output, self.report.as_deref()),
         }
     }
 }
@@ -152,21 +146,13 @@ pub enum EvalFormat {
     Junit,
 }
 
-/// Runs the cases, and prints the results. `variable` reads the environment.
-///
-/// # Errors
-/// If the flags or the tests are invalid. A case without an answer is no error.
-pub fn run(args: &EvalArgs, here: &Path, variable: impl Fn(&str) -> Option<String>) -> Result<ExitStatus, Failure> {
-    run_at_urls(args, None, here, variable)?.print(args.output, None)
-}
-
 fn run_at_urls(
     args: &EvalArgs,
     stable_prompt: Option<String>,
     here: &Path,
     variable: impl Fn(&str) -> Option<String>,
 ) -> Result<EvalReport, Failure> {
-    let agent = AgentAddress::parse(&args.url).map_err(|why| invalid("--url", &why))?;
+    let agent = AgentAddress::parse(args.url.as_deref().unwrap_or_default()).map_err(|why| invalid("--url", &why))?;
     let baseline = args.baseline_url.as_deref().map(AgentAddress::parse).transpose();
     let baseline = baseline.map_err(|why| invalid("--baseline-url", &why))?;
     let template = LocalTemplate::find(args, None, here)?;

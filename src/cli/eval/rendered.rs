@@ -9,7 +9,7 @@ use std::sync::Arc;
 use tokio::signal::unix::{SignalKind, signal};
 use uuid::Uuid;
 
-use super::EvalCommand;
+use super::EvalArgs;
 use super::suite::{EvalSecrets, Suite};
 use super::template::{LocalTemplate, TestScope};
 use super::trial_plan::{TrialInput, TrialPlan, is_claim};
@@ -45,19 +45,18 @@ const RIGHTS: [(&str, &str); 9] = [
 ];
 
 pub(super) async fn run(
-    command: &EvalCommand,
+    args: &EvalArgs,
     file: &Path,
     here: &Path,
     connection: &Connection,
 ) -> Result<ExitStatus, Failure> {
     // 1. Read the tests and the version. Exit code 1 must mean that a test has failed.
-    let args = &command.common;
-    let template = LocalTemplate::find(args, command.namespace.as_deref(), here)?;
-    let rendered = read_rendered(here, file, command.namespace.as_deref().unwrap_or(template.namespace()));
+    let template = LocalTemplate::find(args, args.namespace.as_deref(), here)?;
+    let rendered = read_rendered(here, file, args.namespace.as_deref().unwrap_or(template.namespace()));
     let rendered = rendered.map_err(|failure| usage(failure.text()))?;
     let deployment = choose_deployment(&rendered, &template)?;
     let namespace = deployment.namespace();
-    if let Some(named) = command.namespace.as_ref().filter(|named| *named != namespace) {
+    if let Some(named) = args.namespace.as_ref().filter(|named| *named != namespace) {
         return Err(
             usage(format!("{} is not in namespace {named:?}", deployment.key())).hint("render it for that namespace")
         );
@@ -82,8 +81,8 @@ pub(super) async fn run(
         print_note(&format!("note: {note}"));
     }
     let secrets = EvalSecrets { variable: &|name| std::env::var(name).ok(), cluster: Some(cluster) };
-    let suite = Suite::prepare(args, tests, command.stable_prompt(here)?, &secrets).await?;
-    confirm(command, plan, connection)?;
+    let suite = Suite::prepare(args, tests, args.stable_prompt(here)?, &secrets).await?;
+    confirm(args, plan, connection)?;
 
     // 3. Test the pod. The app's pods can be replaced while it starts.
     let pod = TrialPod { cluster, plan };
@@ -92,7 +91,7 @@ pub(super) async fn run(
         let stable = AppPod::find(cluster, &plan.agent).await?;
         print_note(&format!("testing pod {} (agent) against pod {} (baseline)", candidate.name, stable.name));
         let report = suite.run(&candidate.server.into(), Some(&stable.server.into())).await?;
-        report.with_differences().print(args.output, command.report.as_deref())
+        report.with_differences().print(args.output, args.report.as_deref())
     })
     .await
 }
@@ -204,7 +203,7 @@ async fn read_live(cluster: &ApiServer, deployment: &Object, rendered: &[Arc<Obj
     Ok(live)
 }
 
-fn confirm(command: &EvalCommand, plan: &TrialPlan, connection: &Connection) -> Result<(), Failure> {
+fn confirm(args: &EvalArgs, plan: &TrialPlan, connection: &Connection) -> Result<(), Failure> {
     print_note(&format!(
         "This starts one pod of {} in {}. No Service sends it requests.\n\
          It gets the app's Secrets and permissions, and may run migrations or pull jobs.\n\
@@ -215,7 +214,7 @@ fn confirm(command: &EvalCommand, plan: &TrialPlan, connection: &Connection) -> 
     for warning in &plan.warnings {
         print_note(&format!("warning: {warning}"));
     }
-    if command.yes {
+    if args.yes {
         return Ok(());
     }
     // Stdin can have the manifests.

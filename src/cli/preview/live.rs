@@ -85,16 +85,6 @@ fn manifest_of(live: &Object, loaded: &LoadedCommit, all_live: &[Arc<Object>]) -
         if !edit.waits {
             applied.merge(&json!({"spec": {"rollout": {"candidate": null}}}));
         }
-    } else if AgentCondition::of_edit_on_trial(live).is_some() {
-        // Serin 0.1.0 does not note the edit. If the manifest in git still translates to the live
-        // spec, it is the applied manifest. Otherwise, the candidate most likely was an edit of the
-        // spec.
-        let manifest = loaded.desired.objects.get(&live.key()).map(|manifest| manifest.object());
-        let is_applied = |manifest: &Arc<Object>| {
-            cluster_manifest(Arc::clone(manifest), all_live).object.at("/spec") == applied.at("/spec")
-        };
-        let manifest = manifest.filter(is_applied).map(Arc::unwrap_or_clone);
-        applied = manifest.or_else(|| possible_outcomes(&applied).into_iter().next()).unwrap_or(applied);
     }
     if VersionSource::of(live) == VersionSource::Cluster {
         applied.merge(&json!({"spec": {WORKLOAD: null}}));

@@ -60,7 +60,7 @@ The preview assumes that all pods become available and all measurements pass. To
 failures, use --scenario.";
 
 /// Flags of `serin preview`.
-#[derive(Clone, Debug, Default, clap::Args)]
+#[derive(Debug, clap::Args)]
 #[command(args(setting_flags("preview")))]
 #[command(mut_arg("branch", |arg| arg.help("Branch that Serin follows [default: read from the status branch, or main]")))]
 #[command(mut_arg("status-branch", |arg| arg.help("Status branch [default: the only branch under serin/status/]")))]
@@ -97,6 +97,9 @@ pub struct PreviewArgs {
     /// Source of the manifests [default: the only source]
     #[arg(long, value_name = "NAME", env = "SERIN_SOURCE", help_heading = "Source")]
     pub source: Option<String>,
+
+    #[command(flatten)]
+    rendered: RenderedFlags,
 }
 
 impl PreviewArgs {
@@ -125,42 +128,26 @@ pub enum PreviewFormat {
 /// # Errors
 /// If the settings or a revision are invalid, or the manifests cannot be read.
 pub fn run(args: &PreviewArgs, given: &GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
-    PreviewCommand { common: args.clone(), rendered: RenderedFlags::default() }.run(given, environment)
-}
-
-/// All flags of `serin preview`.
-#[derive(Debug, clap::Args)]
-pub struct PreviewCommand {
-    #[command(flatten)]
-    common: PreviewArgs,
-    #[command(flatten)]
-    rendered: RenderedFlags,
-}
-
-impl PreviewCommand {
-    pub(super) fn run(&self, given: &GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
-        let args = &self.common;
-        let reach = if is_live(given) { Reach::GitAndCluster } else { Reach::Git };
-        let given = &match args.config_file() {
-            Some(_) => given.clone(),
-            None => with_recorded_settings(given, environment, args.directory.as_deref().map(Path::new), reach),
-        };
-        let runtime = single_thread_runtime()?;
-        if args.watch {
-            return runtime.block_on(watch::run(args, given, environment));
-        }
-        let mut input = runtime.block_on(PreviewInput::read(args, given, environment, None))?;
-        input.add_rendered(self.rendered.read(&environment.current_dir, &input.options.rules.default_namespace)?);
-        input.notes().iter().for_each(|note| print_note(note));
-        print_result(&render(&input, args, environment, Paint::for_stdout())?)?;
-        if !input.problems.iter().any(Diagnostic::is_error) {
-            return Ok(ExitStatus::Ok);
-        }
-        if args.config_file().is_none() && input.root.join(VALUES_FILE).exists() {
-            print_note(&format!("note: to use the settings in {VALUES_FILE}, pass that file with --config"));
-        }
-        Ok(ExitStatus::Findings)
+    let reach = if is_live(given) { Reach::GitAndCluster } else { Reach::Git };
+    let given = &match args.config_file() {
+        Some(_) => given.clone(),
+        None => with_recorded_settings(given, environment, args.directory.as_deref().map(Path::new), reach),
+    };
+    let runtime = single_thread_runtime()?;
+    if args.watch {
+        return runtime.block_on(watch::run(args, given, environment));
     }
+    let mut input = runtime.block_on(PreviewInput::read(args, given, environment, None))?;
+    input.add_rendered(args.rendered.read(&environment.current_dir, &input.options.rules.default_namespace)?);
+    input.notes().iter().for_each(|note| print_note(note));
+    print_result(&render(&input, args, environment, Paint::for_stdout())?)?;
+    if !input.problems.iter().any(Diagnostic::is_error) {
+        return Ok(ExitStatus::Ok);
+    }
+    if args.config_file().is_none() && input.root.join(VALUES_FILE).exists() {
+        print_note(&format!("note: to use the settings in {VALUES_FILE}, pass that file with --config"));
+    }
+    Ok(ExitStatus::Findings)
 }
 
 /// Simulates the push, and renders what happens.

@@ -33,16 +33,11 @@ const STATE_POLL: Duration = Duration::from_secs(5);
 /// and the hook of that attempt must not get the old result.
 const REFUSAL_TIME: Duration = Duration::from_secs(15);
 
-/// `revision` is the value of `--commit`, if the user has set it.
-pub(super) fn run(
-    args: &WaitArgs,
-    revision: Option<&str>,
-    given: &GivenSettings,
-    environment: &Environment,
-) -> Result<ExitStatus, Failure> {
+pub(super) fn run(args: &WaitArgs, given: &GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
     let started = Instant::now();
     let selection = Selection::parse(args.agent.as_deref(), args.namespace.as_deref())?;
-    let commit = revision.map(|revision| NamedCommit::find(revision, &environment.current_dir)).transpose()?;
+    let commit =
+        args.commit.as_deref().map(|revision| NamedCommit::find(revision, &environment.current_dir)).transpose()?;
     SwitchedAgent::run(&selection, (given, environment), async |agent| {
         let mut seen = read(&agent).await?;
         let awaited = awaited_release(&agent, &seen, args, commit.as_ref())?;

@@ -93,8 +93,9 @@ pub struct WaitArgs {
     pub namespace: Option<String>,
 
     /// Commit to wait for. A merge commit includes all changes that it merges into the branch
-    #[arg(long, value_name = "REV", default_value = "HEAD")]
-    pub commit: String,
+    /// [default: HEAD]
+    #[arg(long, value_name = "REV")]
+    pub commit: Option<String>,
 
     /// Wait for all changes after this commit [default: the parent of --commit]
     #[arg(long, value_name = "REV")]
@@ -107,55 +108,11 @@ pub struct WaitArgs {
     /// Has no effect, because the status branch is the default
     #[arg(long, hide = true)]
     pub from_git: bool,
-}
 
-/// The released [`WaitArgs`], and later flags.
-#[derive(Debug, clap::Args)]
-pub struct WaitCommand {
-    // It comes first, because `common` takes the value out of the matches.
-    #[command(flatten)]
-    commit: GivenCommit,
-    #[command(flatten)]
-    common: WaitArgs,
     /// Read the verdict on a followed Deployment from the cluster: on --commit if that is set, or
     /// else on its current state
     #[arg(long, requires = "agent", conflicts_with_all = ["since", "from_git"])]
     in_cluster: bool,
-}
-
-/// The value of `--commit`, unless it is the default. [`WaitArgs`] declares the flag.
-#[derive(Debug)]
-struct GivenCommit(Option<String>);
-
-impl clap::FromArgMatches for GivenCommit {
-    fn from_arg_matches(matches: &clap::ArgMatches) -> Result<Self, clap::Error> {
-        let is_given = matches.value_source("commit") == Some(clap::parser::ValueSource::CommandLine);
-        Ok(Self(if is_given { matches.get_one("commit").cloned() } else { None }))
-    }
-
-    fn update_from_arg_matches(&mut self, matches: &clap::ArgMatches) -> Result<(), clap::Error> {
-        *self = Self::from_arg_matches(matches)?;
-        Ok(())
-    }
-}
-
-impl clap::Args for GivenCommit {
-    fn augment_args(command: clap::Command) -> clap::Command {
-        command
-    }
-
-    fn augment_args_for_update(command: clap::Command) -> clap::Command {
-        command
-    }
-}
-
-impl WaitCommand {
-    pub(super) fn run(&self, given: &GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
-        if self.in_cluster {
-            return in_cluster::run(&self.common, self.commit.0.as_deref(), given, environment);
-        }
-        run(&self.common, given, environment)
-    }
 }
 
 fn parse_timeout(text: &str) -> Result<Duration, String> {
@@ -167,6 +124,9 @@ fn parse_timeout(text: &str) -> Result<Duration, String> {
 /// # Errors
 /// If the repository cannot be read at the start, or no cluster follows the commit.
 pub fn run(args: &WaitArgs, given: &GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
+    if args.in_cluster {
+        return in_cluster::run(args, given, environment);
+    }
     let (started, here) = (Instant::now(), &environment.current_dir);
     let selection = Selection::parse(args.agent.as_deref(), args.namespace.as_deref())?;
     // In a clone, the commit says which sources count.
@@ -309,8 +269,8 @@ fn await_clusters(
         }
     }
     let hint = match poll.timeout {
-        Some(_) => "Serin 0.2.0 and later write it a few seconds after their start, unless it is turned off",
-        None => "Serin 0.2.0 and later write it a few seconds after their start; to wait for that, set --timeout",
+        Some(_) => "Serin writes it a few seconds after its start, unless it is turned off",
+        None => "Serin writes it a few seconds after its start; to wait for that, set --timeout",
     };
     let without_branch = "with a read-only token, use `serin wait AGENT --in-cluster --commit HEAD`";
     clusters
@@ -327,7 +287,7 @@ async fn find_sources(
     let find = |revision: &str| {
         resolve(clone, revision).ok_or_else(|| not_found(format!("revision {revision:?} not found"), "push it first"))
     };
-    let (commit, mut sources) = (find(&args.commit)?, Vec::new());
+    let (commit, mut sources) = (find(args.commit.as_deref().unwrap_or("HEAD"))?, Vec::new());
     let base = args.since.as_deref().map(find).transpose()?.or_else(|| find(&format!("{commit}^")).ok());
     if let Some(base) = &base
         && clone.read(&["merge-base", "--is-ancestor", base.as_str(), commit.as_str()]).is_err()

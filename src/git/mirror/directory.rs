@@ -170,7 +170,7 @@ impl MirrorDirectory {
             .map_err(|error| GitFailure::Known(at_path(address, &self.path, &error)))?;
         let mut options = RepositoryInitOptions::new();
         options.bare(true).external_template(false).initial_head("main")?;
-        // Earlier versions of Serin must be able to open the mirror, whatever git's defaults are.
+        // A mirror has this format, whatever git's defaults are.
         options.object_format(ObjectFormat::Sha1).ref_format(RefFormat::Files);
         Repository::init_opts(&self.path, &options).map_err(GitFailure::Mirror)
     }

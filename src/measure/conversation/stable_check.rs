@@ -121,7 +121,7 @@ async fn reply(
     } else if has_reading(TextReading::Remark) {
         return StableReply::Answered;
     } else if has_reading(TextReading::NotFound) {
-        // Passed tests do not show that Serin can find the text, because 0.4.0 graded the JSON.
+        // Passed tests do not show that Serin can find the text.
         return StableReply::Unclear;
     } else if !was_tested && misses.iter().any(|miss| miss.response != LastResponse::ServerError) {
         // The path or the credential of the test may be wrong.

@@ -55,8 +55,7 @@ impl Controller {
                 if record.replaced.iter().any(|release| release.passed_steps > 0 && release.commits.contains(commit)) {
                     return None;
                 }
-                // A tool can deploy a commit before Serin has fetched it. Serin tries only once,
-                // because the CRD of an earlier release prunes the field.
+                // A tool can deploy a commit before Serin has fetched it. Serin tries only once.
                 let is_new = has_started || world.state.deployed_commit() != Some(commit);
                 is_new.then(|| commit.clone())?
             }

@@ -154,7 +154,7 @@ pub fn why_held(agent: &AgentContext<'_>, candidate: &AgentVersion) -> Option<Wa
     let runs: Vec<ReleaseRun> = state.release_runs().into_iter().flatten().collect();
     let past = state.past_releases().into_iter().rfind(|past| is_release(&past.release)).map(|past| past.ran);
     let soak = render_duration(rule.soak);
-    // 0.2.0 records only these runs, and no past releases.
+    // A state can have the run of a release, and no entry among the past ones.
     let before = runs.first().zip(runs.get(1)).filter(|(run, _)| is_release(&run.release));
     let ran = past.unwrap_or_else(|| before.map(|(run, next)| elapsed(run.since, next.since).as_secs()));
     if ran.is_some_and(|ran| ran.max(0) >= rule.soak.as_secs()) {

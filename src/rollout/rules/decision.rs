@@ -87,8 +87,7 @@ pub fn rollback(agent: &AgentContext<'_>, state: &RolloutState) -> Option<Decisi
     Some(Decision { metrics: rejected.metrics.clone(), ..decision })
 }
 
-/// Names the commits behind the version. With canaries, the note keeps its 0.5.0 form, which has
-/// only the newest.
+/// Names the commits behind the version. With canaries, it names only the newest.
 fn origin_note(state: &RolloutState) -> Option<String> {
     let newest = state.deployed_commit()?;
     let commits = state.deployed_commits();

@@ -20,7 +20,7 @@ use crate::ids::{CommitSha, Digest, RolloutId};
 use crate::object::Object;
 use crate::rollout::state::candidates::{Promotion, RejectedCandidate};
 
-/// The message after a newer release. Other setups keep the text that their timelines expect.
+/// The message after a newer release.
 pub const REPLACED: &str = "replaced by a newer release";
 
 /// `status` of an AgentRollout.

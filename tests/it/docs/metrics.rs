@@ -48,12 +48,6 @@ fn registered() -> BTreeMap<String, Registered> {
     metrics
 }
 
-/// The rows of the current metrics, and those of the deprecated aliases.
-fn tables(page: &str) -> (Vec<Vec<&str>>, Vec<Vec<&str>>) {
-    let (current, deprecated) = page.split_once("\n### Deprecated\n").unwrap();
-    (rows(current), rows(deprecated))
-}
-
 fn names<'a>(rows: &[Vec<&'a str>], column: usize) -> BTreeSet<&'a str> {
     rows.iter().map(|row| row[column].trim_matches('`')).collect()
 }
@@ -61,16 +55,15 @@ fn names<'a>(rows: &[Vec<&'a str>], column: usize) -> BTreeSet<&'a str> {
 #[test]
 fn the_reference_has_exactly_the_metrics_that_serin_registers() {
     let (page, registered) = (section("reference/monitoring.md", "Metrics"), registered());
-    let (current, deprecated) = tables(&page);
+    let current = rows(&page);
     let registered: BTreeSet<&str> = registered.keys().map(String::as_str).collect();
-    assert_eq!(names(&current, 0), &registered - &names(&deprecated, 0));
-    assert!(names(&deprecated, 1).is_subset(&registered), "an alias has an unknown successor");
+    assert_eq!(names(&current, 0), registered);
 }
 
 #[test]
 fn the_reference_has_the_type_and_the_labels_of_each_metric() {
     let (page, registered) = (section("reference/monitoring.md", "Metrics"), registered());
-    for row in tables(&page).0 {
+    for row in rows(&page) {
         let (name, labels) = (row[0].trim_matches('`'), code_spans(row[2]));
         let metric = &registered[name];
         assert_eq!((row[1], labels.len()), (metric.kind().as_str(), metric.label_count()), "{name}");
