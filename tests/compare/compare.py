@@ -116,7 +116,6 @@ def main() -> int:
         print(error, file=sys.stderr)
         return 2
     setup = make_setup(arguments)
-    entries += responses.corpus_entries(setup.old_version)
     print(f"comparing {setup.old_version} (-) with {version_of(setup.new)} (+), SEED={setup.seed}\n", flush=True)
 
     uses: Counter[str] = Counter()

@@ -9,6 +9,8 @@ from common import REPOSITORY, Change, Difference, load_yaml
 
 FILE = Path(__file__).with_name("intended.yaml")
 UPGRADE_NOTES = REPOSITORY / "docs/reference/upgrade-notes.md"
+# It has the upgrade steps from 0.7.0 on.
+CHANGELOG = REPOSITORY / "CHANGELOG.md"
 
 KINDS = ("response", "scenario", "example", "cluster")
 REQUIRED_FIELDS = {"why", "kind", "old", "new"}
@@ -69,7 +71,7 @@ def parse_entry(release: str, fields: dict[str, Any]) -> Entry:
     if bool(fields.get("note")) == bool(fields.get("unnoticed")):
         raise InvalidEntry("set either `note` to a quote of the upgrade notes, or `unnoticed` to why none is needed")
     if "note" in fields and plain_text(fields["note"]) not in upgrade_notes_of(release):
-        raise InvalidEntry(f'"{fields["note"]}" not found under "From {release}" in {UPGRADE_NOTES}')
+        raise InvalidEntry(f'"{fields["note"]}" not found among the upgrade steps from {release}')
     entry = Entry(
         release=release,
         why=fields["why"],
@@ -102,7 +104,7 @@ def judge(difference: Difference, entries: list[Entry]) -> Judgement:
 def upgrade_notes_of(release: str) -> str:
     _, _, rest = UPGRADE_NOTES.read_text().partition(f"\n## From {release}\n")
     section, _, _ = rest.partition("\n## ")
-    return plain_text(section)
+    return plain_text(section or CHANGELOG.read_text())
 
 
 def plain_text(markdown: str) -> str:

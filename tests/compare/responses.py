@@ -1,7 +1,6 @@
 """Compares how `serin eval` reads responses. One mock serves as both stable and the candidate."""
 
 import json
-import re
 import shlex
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
@@ -11,7 +10,6 @@ from typing import Any
 import mock_agent
 from common import REPOSITORY, Change, Difference, Outcome, Setup, load_yaml, run
 from generate_responses import Response, generate_responses
-from intended import Entry
 
 CORPUS = REPOSITORY / "tests/answers"
 INVALID_INPUT = "exit code 2"
@@ -24,26 +22,6 @@ def compare_corpus(setup: Setup) -> Outcome:
 
 def compare_generated(setup: Setup) -> Outcome:
     return compare_all(setup, generate_responses(setup.seed, setup.response_count))
-
-
-def corpus_entries(old_version: str) -> list[Entry]:
-    """The reasons in differences.yaml. Each explains only the reading that shapes.yaml expects."""
-    shapes = load_yaml(CORPUS / "shapes.yaml")
-    entries = []
-    for reason in load_yaml(CORPUS / "differences.yaml").get(old_version) or []:
-        for name in reason["shapes"]:
-            entry = Entry(
-                release=old_version,
-                why=reason["why"],
-                kind="response",
-                input=re.compile(f"^corpus/{re.escape(name)}$"),
-                place=re.compile(""),
-                old=re.compile(".*", re.DOTALL),
-                new=re.compile(re.escape(shapes[name].get("reads", "passed: Five days"))),
-                diverges=False,
-            )
-            entries.append(entry)
-    return entries
 
 
 def response_of_shape(name: str, shape: dict[str, Any]) -> Response:

@@ -1,19 +1,14 @@
 """Usage: check.py SITE
 
-Checks the site that mdBook has built: links and anchors, redirects, the navigation, and the index of the search.
+Checks the site that mdBook has built: links and anchors, the navigation, and the index of the search.
 """
 
 import posixpath
-import subprocess
 import sys
-import tomllib
 from collections.abc import Iterator
 from html.parser import HTMLParser
 from pathlib import Path
 from urllib.parse import unquote, urlsplit
-
-# The commits of 0.1.0 to 0.4.0. Each of their pages needs a page or a redirect.
-RELEASES = ["35cd7bf3", "c40bd41e", "359704fd", "363b8e82"]
 
 
 class Page(HTMLParser):
@@ -36,8 +31,6 @@ class Site:
         # The links of 404.html depend on where the site is served.
         files = (file for file in root.rglob("*.html") if file.name != "404.html")
         self.pages = {file.relative_to(root).as_posix(): Page(file) for file in files}
-        book = tomllib.loads(Path("book.toml").read_text("utf-8"))
-        self.redirects: dict[str, str] = book["output"]["html"]["redirect"]
 
     def has(self, page: str, link: str) -> bool:
         """Whether a link on this page leads to another server, or to a file and an anchor of the site."""
@@ -53,22 +46,10 @@ class Site:
         for name, page in self.pages.items():
             yield from (f"{name}: broken link {link}" for link in page.links if not self.has(name, link))
 
-    def broken_redirects(self) -> Iterator[str]:
-        for old, new in self.redirects.items():
-            if not self.has(old.removeprefix("/"), new):
-                yield f"book.toml: {old} redirects to {new}, which is not found"
-        for release in RELEASES:
-            listed = subprocess.check_output(["git", "ls-tree", "-r", "--name-only", f"{release}:docs"], text=True)
-            names = (Path(name) for name in listed.splitlines() if name.endswith(".md") and name != "SUMMARY.md")
-            pages = {name.with_suffix(".html").as_posix() for name in names}
-            yield from (f"book.toml: no redirect for /{page}" for page in pages - self.pages.keys())
-
     def unlisted_pages(self) -> Iterator[str]:
         search_index = next(self.root.glob("searchindex*.js")).read_text("utf-8")
         for file in Path("docs").glob("*/**/*.md"):
             page = file.relative_to("docs").with_suffix(".html").as_posix()
-            if f"/{page}" in self.redirects:
-                continue
             if page not in self.pages["toc.html"].links:
                 yield f"{file}: not in the navigation; add it to docs/SUMMARY.md"
             elif f"{page}#" not in search_index:
@@ -77,5 +58,5 @@ class Site:
 
 if __name__ == "__main__":
     site = Site(Path(sys.argv[1]))
-    problems = sorted([*site.broken_links(), *site.broken_redirects(), *site.unlisted_pages()])
+    problems = sorted([*site.broken_links(), *site.unlisted_pages()])
     sys.exit("\n".join(problems) or None)

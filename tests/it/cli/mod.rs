@@ -1,6 +1,7 @@
 //! The commands, run as programs.
 
 mod accept;
+mod answers;
 mod adoption;
 mod chart;
 mod check;

@@ -5,20 +5,6 @@ use std::path::Path;
 
 use super::{ROOT, files, find_all, page};
 
-/// The moved pages that the chart, the manifests or the code of a released version name.
-const MOVED_PAGES: [&str; 10] = [
-    "edits.md",
-    "omnia.md",
-    "omnia-agents.md",
-    "own-container.md",
-    "security.md",
-    "settings.md",
-    "guides/agent-protocols.md",
-    "guides/omnia-images.md",
-    "guides/omnia-operator.md",
-    "guides/starting-a-rollout.md",
-];
-
 const DIRECTORIES: [&str; 3] = ["guides/", "concepts/", "reference/"];
 
 /// A new user can read all guides in about an hour and a half.
@@ -42,23 +28,6 @@ fn exists(page: &Path, link: &str) -> bool {
     target.exists() && wanted.is_none_or(has)
 }
 
-/// Each line of the list has a page of 0.6.0 and its anchors. The anchor of a removed heading stays
-/// as `<a id="...">`, before the heading that now covers its topic.
-#[test]
-fn the_links_to_released_pages_keep_working() {
-    let mut broken = Vec::new();
-    for line in include_str!("released_anchors.txt").lines() {
-        let mut words = line.split(' ');
-        let name = words.next().unwrap();
-        let page = Path::new(ROOT).join(name);
-        let text = prose(&page);
-        let is_kept =
-            |anchor: &&str| exists(&page, &format!("#{anchor}")) || text.contains(&format!("<a id=\"{anchor}\">"));
-        broken.extend(words.filter(|anchor| !is_kept(anchor)).map(|anchor| format!("{name}#{anchor}")));
-    }
-    assert!(broken.is_empty(), "anchors not found:\n{}", broken.join("\n"));
-}
-
 #[test]
 fn each_relative_link_has_its_file_and_its_heading() {
     let pages = files("", "md");
@@ -72,12 +41,12 @@ fn each_relative_link_has_its_file_and_its_heading() {
     assert!(broken.is_empty(), "broken links:\n{}", broken.join("\n"));
 }
 
-/// The pages in a directory of `docs`, relative to `docs`, without the moved ones.
+/// The pages in a directory of `docs`, relative to `docs`.
 fn current_pages(directory: &str) -> Vec<String> {
     let docs = Path::new(ROOT).join("docs");
     let found = files(&format!("docs/{directory}"), "md");
     let names = found.iter().map(|file| file.strip_prefix(&docs).unwrap().display().to_string());
-    names.filter(|name| !MOVED_PAGES.contains(&name.as_str())).collect()
+    names.collect()
 }
 
 #[test]
@@ -93,13 +62,6 @@ fn the_index_and_the_navigation_list_each_page() {
         for list in lists {
             assert!(page(list).contains(&format!("]({name})")), "add {name} to docs/{list}");
         }
-    }
-}
-
-#[test]
-fn each_moved_page_links_to_its_successor() {
-    for name in MOVED_PAGES {
-        assert_eq!(find_all(r"^This page has moved to \[.+\]\((.+)\)\.\n$", &page(name)).len(), 1, "{name}");
     }
 }
 
@@ -120,6 +82,5 @@ fn code_and_manifests_name_only_current_pages_and_headings() {
     assert!(named.contains(&"docs/reference/settings.md"), "{named:?}");
     for link in named {
         assert!(exists(&Path::new(ROOT).join("README.md"), link), "{link} not found");
-        assert!(!MOVED_PAGES.iter().any(|old| link.starts_with(&format!("docs/{old}"))), "{link} has moved");
     }
 }

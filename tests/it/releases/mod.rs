@@ -6,7 +6,6 @@
 //!
 //! `src/reconcile/tests/releases` tests the subdirectories, and `states.yaml`.
 
-mod answers;
 mod c76c927;
 mod fixtures;
 mod mirror;

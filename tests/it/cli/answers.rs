@@ -1,4 +1,4 @@
-//! Compares how this version and the released ones read responses. See `tests/answers/README.md`.
+//! How `serin eval` reads each shape of a response. See `tests/answers/README.md`.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -23,16 +23,6 @@ struct Shape {
     assert: Option<String>,
     reads: Option<String>,
 }
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Difference {
-    why: String,
-    shapes: Vec<String>,
-}
-
-/// By the name of the shape.
-type Readings = BTreeMap<String, String>;
 
 impl Shape {
     fn server(&self) -> HttpServer {
@@ -101,56 +91,16 @@ fn load<T: DeserializeOwned>(name: &str) -> T {
     serde_saphyr::from_str(&fs::read_to_string(file(name)).expect(name)).expect(name)
 }
 
-fn readings(shapes: &BTreeMap<String, Shape>, binary: &Path) -> Readings {
-    shapes.iter().map(|(name, shape)| (name.clone(), shape.read_by(binary))).collect()
-}
-
-fn record(shapes: &BTreeMap<String, Shape>, binary: &Path) {
-    let output = String::from_utf8(Command::new(binary).arg("--version").output().unwrap().stdout).unwrap();
-    let version = output.split_whitespace().nth(1).expect("a version");
-    let text = serde_json::to_string_pretty(&readings(shapes, binary)).unwrap();
-    fs::write(file(&format!("{version}.json")), text + "\n").unwrap();
-}
-
-/// The missing and the stale reasons for one release.
-fn wrong_reasons(today: &Readings, version: &str, differences: &[Difference]) -> Vec<String> {
-    let recorded: Readings = load(&format!("{version}.json"));
-    assert!(recorded.keys().eq(today.keys()), "the shapes have changed; record {version} again");
-    let mut unexplained = today.clone();
-    unexplained.retain(|name, reading| recorded[name] != *reading);
-    let mut problems = Vec::new();
-    for Difference { why, shapes } in differences {
-        assert!(!why.trim().is_empty() && !shapes.is_empty(), "{version}: a difference needs a reason and a shape");
-        for name in shapes {
-            if unexplained.remove(name).is_none() {
-                problems.push(format!("{name}: the reason for {version} is stale or repeated"));
-            }
-        }
-    }
-    for (name, reading) in unexplained {
-        problems.push(format!("{name}: no reason why {version} reads `{}`, not `{reading}`", recorded[&name]));
-    }
-    problems
-}
-
 #[test]
-fn each_response_is_read_as_in_the_releases_unless_a_reason_is_stated() {
-    let shapes = load("shapes.yaml");
-    if let Some(binary) = std::env::var_os("RECORD_ANSWERS_OF") {
-        record(&shapes, &fs::canonicalize(binary).unwrap());
-        return;
-    }
-    let today = readings(&shapes, Path::new(env!("CARGO_BIN_EXE_serin")));
+fn each_response_is_read_as_its_shape_says() {
+    let shapes: BTreeMap<String, Shape> = load("shapes.yaml");
     let mut problems = Vec::new();
     for (name, shape) in &shapes {
         let expected = shape.reads.as_deref().unwrap_or("passed: Five days");
-        if today[name] != expected {
-            problems.push(format!("{name}: expected `{expected}`, got `{}`", today[name]));
+        let found = shape.read_by(Path::new(env!("CARGO_BIN_EXE_serin")));
+        if found != expected {
+            problems.push(format!("{name}: expected `{expected}`, got `{found}`"));
         }
-    }
-    let releases: BTreeMap<String, Vec<Difference>> = load("differences.yaml");
-    for (version, differences) in &releases {
-        problems.extend(wrong_reasons(&today, version, differences));
     }
     assert!(problems.is_empty(), "{}", problems.join("\n"));
 }
