@@ -151,7 +151,9 @@ pub struct InvalidScenario(String);
 
 /// Parses a scenario file. The error has the line of an unknown, missing or invalid field.
 pub fn parse<T: DeserializeOwned>(text: &str) -> Result<T, InvalidScenario> {
-    serde_saphyr::from_str(text).map_err(|error| InvalidScenario(error.to_string()))
+    // Scenarios may have numbers and booleans in quotes.
+    let options = serde_saphyr::options! { coerce_quoted_scalars: true };
+    serde_saphyr::from_str_with_options(text, options).map_err(|error| InvalidScenario(error.to_string()))
 }
 
 /// Whether a YAML file is a scenario, valid or not.

@@ -294,6 +294,15 @@ impl<'de> Visitor<'de> for TreeVisitor {
         Ok(Tree(Content::Number(value.into())))
     }
 
+    // kubectl reads an integer of more than 64 bits as a float.
+    fn visit_i128<E: Error>(self, value: i128) -> Result<Tree, E> {
+        self.visit_f64(value as f64)
+    }
+
+    fn visit_u128<E: Error>(self, value: u128) -> Result<Tree, E> {
+        self.visit_f64(value as f64)
+    }
+
     fn visit_f64<E: Error>(self, value: f64) -> Result<Tree, E> {
         number_from_float(value)
             .map(|number| Tree(Content::Number(number)))
@@ -335,7 +344,7 @@ impl<'de> Visitor<'de> for TreeVisitor {
 }
 
 /// Turns whole floats into integers (`1e3` is 1000), as kubectl does.
-fn number_from_float(value: f64) -> Option<Number> {
+pub(super) fn number_from_float(value: f64) -> Option<Number> {
     // 2^63, exact as a float.
     const LIMIT: f64 = 9_223_372_036_854_775_808.0;
     if value.fract() == 0.0 && (-LIMIT..LIMIT).contains(&value) {
@@ -385,6 +394,14 @@ impl<'de> Visitor<'de> for KeyVisitor {
 
     fn visit_u64<E: Error>(self, value: u64) -> Result<Key, E> {
         converted(value.to_string())
+    }
+
+    fn visit_i128<E: Error>(self, value: i128) -> Result<Key, E> {
+        self.visit_f64(value as f64)
+    }
+
+    fn visit_u128<E: Error>(self, value: u128) -> Result<Key, E> {
+        self.visit_f64(value as f64)
     }
 
     fn visit_f64<E: Error>(self, value: f64) -> Result<Key, E> {

@@ -7,6 +7,7 @@ use std::cell::Cell;
 use std::collections::HashMap;
 use std::rc::Rc;
 
+use serde_json::Number;
 use serde_saphyr::budget::BudgetReport;
 use serde_saphyr::options::DuplicateKeyPolicy;
 use serde_saphyr::{Spanned, budget, options};
@@ -14,7 +15,7 @@ use serde_saphyr::{Spanned, budget, options};
 use super::diagnostic::{CheckRule, Diagnostic, DiagnosticSeverity, MAX_DIAGNOSTICS, QUOTE_IT};
 use super::documents::{Document, documents};
 use super::look_alikes::OddWords;
-use super::node::{Content, Node, Tree, from_spanned, path_part};
+use super::node::{Content, Node, Tree, from_spanned, number_from_float, path_part};
 use super::source_text::{Lines, Position};
 use super::syntax_error::syntax_error;
 use crate::ids::TreePath;
@@ -64,6 +65,8 @@ impl ParseBudget {
 pub fn parse_document(document: Document<'_>, budget: &mut ParseBudget) -> Result<Node, Diagnostic> {
     let options = options! {
         legacy_octal_numbers: true,
+        // Reads the keys `yes` and `on` as booleans, as kubectl does.
+        no_schema: true,
         with_snippet: false,
         emit_comments: false,
         // `check_keys` reports all of them.
@@ -200,7 +203,7 @@ pub fn duplicate_key(key: &str, at: Position, field: String, first_line: u32) ->
     Diagnostic::new(at, CheckRule::Syntax, field, message).hint(hint)
 }
 
-/// Corrects scalars that the parser reads differently from kubectl: `tRue` is a string, and `0X1F`
+/// Corrects scalars that the parser reads differently from kubectl: `tRue` is a string, and `089`
 /// is a number.
 fn correct_scalars(node: &mut Node, lines: &Lines<'_>) {
     match &mut node.content {
@@ -215,16 +218,44 @@ fn correct_scalars(node: &mut Node, lines: &Lines<'_>) {
                 node.content = Content::String(word.to_owned());
             }
         }
-        Content::String(text) if text.starts_with("0X") => {
-            let digits = text[2..].replace('_', "");
-            if word_at(lines, node.at) == text
-                && let Ok(number) = i64::from_str_radix(&digits, 16)
+        Content::String(text) => {
+            if let Some(number) = invalid_octal(text)
+                && is_plain_word(lines, node.at, text)
             {
-                node.content = Content::Number(number.into());
+                node.content = Content::Number(number);
             }
         }
-        Content::Null | Content::Number(_) | Content::String(_) => {}
+        // For kubectl, an integer with a prefix such as `0x` is a string if it exceeds 64 bits.
+        Content::Number(number) if number.is_f64() => {
+            let word = word_at(lines, node.at);
+            let digits = word.trim_start_matches(['+', '-']).to_ascii_lowercase();
+            if ["0x", "0o", "0b"].iter().any(|prefix| digits.starts_with(prefix)) {
+                node.content = Content::String(word.to_owned());
+            }
+        }
+        Content::Null | Content::Number(_) => {}
     }
+}
+
+/// The value of digits that begin like an octal number, such as `089`. kubectl reads them as a float.
+fn invalid_octal(text: &str) -> Option<Number> {
+    let digits = text.strip_prefix(['+', '-']).unwrap_or(text);
+    if !digits.starts_with('0') || !digits.bytes().all(|byte| byte.is_ascii_digit() || byte == b'_') {
+        return None;
+    }
+    number_from_float(text.replace('_', "").parse().ok()?)
+}
+
+/// Whether the string `word` at `at` has no quotes, no tag, and is no block scalar.
+fn is_plain_word(lines: &Lines<'_>, at: Position, word: &str) -> bool {
+    if word_at(lines, at) != word {
+        return false;
+    }
+    let line = lines.line(at.line).unwrap_or_default();
+    let before: String = line.chars().take((at.column as usize).saturating_sub(1)).collect();
+    // A block scalar has nothing before it on its line.
+    let previous = before.split([' ', '\t', '[', '{', ',']).rfind(|token| !token.is_empty());
+    !before.trim().is_empty() && !previous.is_some_and(|token| token.starts_with('!'))
 }
 
 pub fn word_at<'a>(lines: &Lines<'a>, at: Position) -> &'a str {

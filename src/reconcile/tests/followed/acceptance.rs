@@ -143,8 +143,9 @@ fn a_release_that_is_deployed_before_serin_fetches_it_gets_its_name_later() {
         let edit = |live: &mut Object| live.set(&["data", "PROMPT"], prompt);
         test.cluster.edit("helm", &key(Kind::CONFIG_MAP, "prompt"), edit).unwrap();
         test.run_for(seconds);
-        let name =
-            |test: &AgentTest| read_document::<RolloutHistory>(test.last_history().as_bytes()).unwrap().name().to_owned();
+        let name = |test: &AgentTest| {
+            read_document::<RolloutHistory>(test.last_history().as_bytes()).unwrap().name().to_owned()
+        };
         assert!(name(&test).contains("edited (digest "), "{}", name(&test));
         let commit = test.set("brief", prompt);
         test.run_for(30);
