@@ -1,131 +1,87 @@
-//! The encodings of text files: UTF-8, and UTF-16 with a byte order mark, as Windows PowerShell
-//! writes it. kubectl reads the same ones.
+//! Turns the bytes of a file into text. Like kubectl, Serin reads UTF-8, and UTF-16 with a byte
+//! order mark, as Windows PowerShell writes it. Serin writes UTF-8.
 
 use std::borrow::Cow;
-use std::{fmt, io};
-
-/// The encoding of a file.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Encoding {
-    Utf8,
-    Utf16Le,
-    Utf16Be,
-}
-
-impl Encoding {
-    /// The encoding that the first bytes of a file announce.
-    pub fn of(bytes: &[u8]) -> Self {
-        match bytes {
-            // UTF-32 begins like UTF-16. As UTF-8, it is an error.
-            [0xff, 0xfe, 0, 0, ..] => Self::Utf8,
-            [0xff, 0xfe, ..] => Self::Utf16Le,
-            [0xfe, 0xff, ..] => Self::Utf16Be,
-            _ => Self::Utf8,
-        }
-    }
-
-    /// The file that [`decode`] reads as `text`.
-    pub fn encode(self, text: &str) -> Vec<u8> {
-        let units = "\u{feff}".encode_utf16().chain(text.encode_utf16());
-        match self {
-            Self::Utf8 => text.as_bytes().to_vec(),
-            Self::Utf16Le => units.flat_map(u16::to_le_bytes).collect(),
-            Self::Utf16Be => units.flat_map(u16::to_be_bytes).collect(),
-        }
-    }
-}
-
-impl fmt::Display for Encoding {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(if *self == Self::Utf8 { "UTF-8" } else { "UTF-16" })
-    }
-}
+use std::io;
 
 /// A file with bytes that are not valid in its encoding.
 #[derive(Debug, thiserror::Error)]
 #[error("the file is not valid {encoding}")]
 pub struct InvalidEncoding {
-    encoding: Encoding,
-    /// The text before the first such byte.
-    pub before: String,
+    encoding: &'static str,
+    /// The text, with replacement characters for the invalid bytes.
+    pub lossy: String,
 }
 
-/// The text of a file. A byte order mark of UTF-8 stays in it, so that an edit keeps the mark.
+impl InvalidEncoding {
+    /// The text before the first replacement character.
+    pub fn before(&self) -> &str {
+        self.lossy.split(char::REPLACEMENT_CHARACTER).next().unwrap_or_default()
+    }
+}
+
+/// The text of a file, without its byte order mark.
 ///
 /// # Errors
 /// If the file is not valid in its encoding.
 pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, InvalidEncoding> {
-    let encoding = Encoding::of(bytes);
-    if encoding == Encoding::Utf8 {
-        return std::str::from_utf8(bytes).map(Cow::Borrowed).map_err(|error| InvalidEncoding {
-            encoding,
-            before: String::from_utf8_lossy(&bytes[..error.valid_up_to()]).into_owned(),
-        });
-    }
-    let mut text = String::with_capacity(bytes.len() / 2);
-    for c in utf16_characters(bytes) {
-        let Some(c) = c else { return Err(InvalidEncoding { encoding, before: text }) };
-        text.push(c);
-    }
-    Ok(Cow::Owned(text))
+    let (text, encoding, has_errors) = encoding_rs::UTF_8.decode(bytes);
+    if has_errors { Err(InvalidEncoding { encoding: encoding.name(), lossy: text.into_owned() }) } else { Ok(text) }
 }
 
-/// As [`decode`], with replacement characters for invalid bytes.
+/// As [`decode`], with replacement characters for invalid bytes. An edit must not use this to read
+/// a file that may be invalid.
 pub fn decode_lossy(bytes: &[u8]) -> Cow<'_, str> {
-    if Encoding::of(bytes) == Encoding::Utf8 {
-        return String::from_utf8_lossy(bytes);
-    }
-    utf16_characters(bytes).map(|c| c.unwrap_or(char::REPLACEMENT_CHARACTER)).collect()
+    decode(bytes).unwrap_or_else(|error| error.lossy.into())
 }
 
-/// The text of a file that was `read`, without a byte order mark.
+/// The text of a file that was `read`.
 ///
 /// # Errors
 /// If the file was not read, or is not valid in its encoding.
 pub fn text_of(read: io::Result<Vec<u8>>) -> io::Result<String> {
-    let bytes = read?;
-    let text = decode(&bytes).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
-    Ok(text.trim_start_matches('\u{feff}').to_owned())
+    decode(&read?).map(Cow::into_owned).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
 }
 
-/// The characters after the byte order mark. `None` is half of a character.
-fn utf16_characters(bytes: &[u8]) -> impl Iterator<Item = Option<char>> {
-    let unit = if Encoding::of(bytes) == Encoding::Utf16Be { u16::from_be_bytes } else { u16::from_le_bytes };
-    let (pairs, rest) = bytes.as_chunks::<2>();
-    let units = pairs.iter().skip(1).map(move |pair| unit(*pair));
-    char::decode_utf16(units).map(Result::ok).chain(rest.iter().map(|_| None))
+/// The bytes to write for `text`. If the `original` file has the same text, it keeps its bytes, so
+/// that no commit changes only an encoding.
+pub fn bytes_to_write(text: String, original: &[u8]) -> Vec<u8> {
+    if decode(original).is_ok_and(|old| old == text) { original.to_vec() } else { text.into_bytes() }
 }
 
 #[cfg(test)]
-mod tests {
+pub mod tests {
     use super::*;
 
+    /// `text` in UTF-16 with a byte order mark, in both byte orders.
+    pub fn utf16_files(text: &str) -> [Vec<u8>; 2] {
+        let marked = format!("\u{feff}{text}");
+        [u16::to_le_bytes, u16::to_be_bytes].map(|bytes| marked.encode_utf16().flat_map(bytes).collect())
+    }
+
     #[test]
-    fn a_text_is_written_as_it_was_read() {
+    fn a_file_keeps_its_bytes_until_its_text_changes() {
         for (bytes, text) in [
             (&b"a\xc3\xa4"[..], "aä"),
-            (b"\xef\xbb\xbfa", "\u{feff}a"),
+            (b"\xef\xbb\xbfa", "a"),
             (b"\xff\xfea\0\x3d\xd8\x00\xde", "a😀"),
             (b"\xfe\xff\0a\xd8\x3d\xde\x00", "a😀"),
             (b"\xff\xfe", ""),
         ] {
             assert_eq!(decode(bytes).unwrap(), text);
-            assert_eq!(decode_lossy(bytes), text);
-            assert_eq!(Encoding::of(bytes).encode(text), bytes);
+            assert_eq!(bytes_to_write(text.to_owned(), bytes), bytes);
+            assert_eq!(bytes_to_write("ö".to_owned(), bytes), "ö".as_bytes());
         }
     }
 
     #[test]
     fn an_error_has_the_text_before_the_invalid_bytes() {
-        for (bytes, before, encoding) in [
-            (&b"a\xfc"[..], "a", "UTF-8"),
-            (b"\xff\xfea\0\n", "a", "UTF-16"),
-            (b"\xfe\xff\0a\xd8\x3d\0b", "a", "UTF-16"),
-            (b"\xff\xfe\0\0a\0\0\0", "", "UTF-8"),
-        ] {
+        for (bytes, encoding) in
+            [(&b"a\xfc"[..], "UTF-8"), (b"\xff\xfea\0\n", "UTF-16LE"), (b"\xfe\xff\0a\xd8\x3d\0b", "UTF-16BE")]
+        {
             let error = decode(bytes).unwrap_err();
             assert_eq!(error.to_string(), format!("the file is not valid {encoding}"));
-            assert_eq!(error.before, before);
+            assert_eq!(error.before(), "a");
         }
     }
 }

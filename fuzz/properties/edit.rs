@@ -55,10 +55,9 @@ fn decision(agent: &AgentKey, object: &Object, outcome: Outcome) -> Decision {
 
 /// All documents without the agent, read by another parser.
 fn others(data: &[u8]) -> Option<Vec<Value>> {
-    let text = std::str::from_utf8(data).ok()?;
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+    let (text, ..) = encoding_rs::UTF_8.decode(data);
     let options = serde_saphyr::options! { emit_comments: false };
-    let documents = serde_saphyr::from_multiple_with_options::<Value>(text, options).ok()?;
+    let documents = serde_saphyr::from_multiple_with_options::<Value>(&text, options).ok()?;
     let is_other = |document: &Value| {
         document.pointer("/metadata/name") != Some(&json!("support-agent")) && document.get("items").is_none()
     };
@@ -68,7 +67,9 @@ fn others(data: &[u8]) -> Option<Vec<Value>> {
 /// Checks that the edit stays inside one document.
 fn assert_kept_lines(before: &[u8], after: &[u8]) {
     let lines = |data: &[u8]| data.split_inclusive(|byte| *byte == b'\n').map(<[u8]>::to_vec).collect::<Vec<_>>();
-    let (before, after) = (lines(before), lines(after));
+    // An edit writes UTF-8 without a byte order mark.
+    let (before, ..) = encoding_rs::UTF_8.decode(before);
+    let (before, after) = (lines(before.as_bytes()), lines(after));
     let same = before.iter().zip(&after).take_while(|(a, b)| a == b).count();
     let rest = (&before[same..], &after[same..]);
     let same_end = rest.0.iter().rev().zip(rest.1.iter().rev()).take_while(|(a, b)| a == b).count();

@@ -10,16 +10,6 @@ const MAX_DIAGNOSTICS: usize = 1_001;
 /// The message, the hint, and a path of 32 keys.
 const MAX_TEXT: usize = 8_000;
 
-/// The text that the positions refer to.
-fn text_of(data: &[u8]) -> String {
-    let unit = match data {
-        [0xff, 0xfe, ..] => u16::from_le_bytes,
-        [0xfe, 0xff, ..] => u16::from_be_bytes,
-        _ => return String::from_utf8_lossy(data).into_owned(),
-    };
-    String::from_utf16_lossy(&data.as_chunks().0.iter().map(|pair| unit(*pair)).collect::<Vec<_>>())
-}
-
 /// Panics if that is not so.
 pub(crate) fn holds(data: &[u8]) {
     let rules = Rules {
@@ -31,8 +21,7 @@ pub(crate) fn holds(data: &[u8]) {
         let file = load_file(&path, data, &rules);
         assert_eq!(file, load_file(&path, data, &rules), "the same file is read differently");
         let desired = assemble([file]);
-        let text = text_of(data);
-        let text = text.strip_prefix('\u{feff}').unwrap_or(&text);
+        let (text, ..) = encoding_rs::UTF_8.decode(data);
         // The line breaks of YAML.
         let text = text.replace("\r\n", "\n").replace('\r', "\n");
         let lines: Vec<&str> = text.split('\n').collect();

@@ -8,6 +8,7 @@ use super::inputs::{AppInputs, names_file, references};
 use super::overrides::is_override_file;
 use crate::api::deploy_tool::ToolStatus;
 use crate::api::workload::TESTED_KINDS;
+use crate::encoding::decode_lossy;
 use crate::git::{Repository, RepositoryError, Snapshot};
 use crate::ids::{CommitSha, TreePath};
 use crate::manifest::is_manifest;
@@ -155,7 +156,7 @@ impl<'a> InputSearch<'a> {
     async fn text(&self, file: &TreePath) -> Result<String, RepositoryError> {
         let blob = self.tree.files.get(file).cloned();
         let text = self.repository.read(blob.as_slice(), MAX_FILE_BYTES).await?.pop().flatten();
-        Ok(String::from_utf8_lossy(text.as_deref().unwrap_or_default()).into_owned())
+        Ok(decode_lossy(text.as_deref().unwrap_or_default()).into_owned())
     }
 }
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::edits::{CommitEdit, FileChange, FileText, PathCommit, edits_between, edits_in, file_name};
 use super::words::{edits_of_entry, is_common, without_comments};
+use crate::encoding::decode_lossy;
 use crate::ids::TreePath;
 use crate::object::fields::changed_leaves;
 use crate::text::names_prompt;
@@ -134,7 +135,7 @@ fn is_sentence(line: &str) -> bool {
 }
 
 fn names_in_file(text: &FileText) -> BTreeSet<String> {
-    names(&String::from_utf8_lossy(text.as_deref().unwrap_or_default()))
+    names(&decode_lossy(text.as_deref().unwrap_or_default()))
 }
 
 /// Whole names and hosts. The host of a Service begins with its name.

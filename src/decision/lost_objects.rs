@@ -12,7 +12,7 @@ use crate::api::references::read_by_pods;
 use crate::api::version::FIELDS;
 use crate::api::{PromptPackRef, Version};
 use crate::decision::content::ContentEdit;
-use crate::encoding::Encoding;
+use crate::encoding::bytes_to_write;
 use crate::ids::TreePath;
 use crate::manifest::{Desired, Manifest};
 use crate::object::{Kind, Object, ObjectKey};
@@ -173,8 +173,8 @@ impl LostObject {
         match contents.and_then(|contents| find_object(&self.file, contents, &self.key, default_namespace).ok()) {
             Some(other) => other.replace(earlier.object()),
             None => {
-                let encoding = Encoding::of(&self.earlier_contents);
-                add_document(&self.file, contents, encoding, &earlier.copy(earlier.object())?)
+                let restored = add_document(&self.file, contents, &earlier.copy(earlier.object())?)?;
+                Ok(bytes_to_write(restored, &self.earlier_contents))
             }
         }
     }

@@ -42,7 +42,7 @@ impl IgnoreFiles {
             return Err(format!("more than {} {name} files", Self::MAX_FILES));
         }
         let mut builder = GitignoreBuilder::new("");
-        for line in decode_lossy(contents).trim_start_matches('\u{feff}').lines() {
+        for line in decode_lossy(contents).lines() {
             let _skipped = builder.add_line(None, line);
         }
         self.bytes += contents.len();
@@ -101,7 +101,7 @@ fn directory_and_name(path: &TreePath) -> (&str, &str) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::encoding::Encoding;
+    use crate::encoding::tests::utf16_files;
 
     #[test]
     fn patterns_apply_to_the_directory_of_their_file() {
@@ -149,9 +149,9 @@ mod tests {
 
     #[test]
     fn an_ignore_file_can_be_utf16() {
-        for encoding in [Encoding::Utf16Le, Encoding::Utf16Be] {
+        for file in utf16_files("values.yaml\r\n") {
             let mut files = IgnoreFiles::default();
-            files.add(&TreePath::new(".serinignore"), Some(&encoding.encode("values.yaml\r\n"))).unwrap();
+            files.add(&TreePath::new(".serinignore"), Some(&file)).unwrap();
             assert!(files.ignores(&TreePath::new("values.yaml")));
         }
     }

@@ -8,6 +8,7 @@ use super::chart_trial::ChartTrial;
 use super::environments::{DeployedApp, OwnRelease};
 use super::layout::{below, is_in};
 use super::repository::{TeamRepository, has_live_image};
+use crate::encoding::decode_lossy;
 use crate::ids::TreePath;
 use crate::object::fields::{changed_keys, dotted, put};
 use crate::object::{Object, ObjectKey, items};
@@ -110,7 +111,7 @@ impl TeamRepository<'_> {
     /// Whether the charts among `paths` have a number of replicas in each template of a Deployment.
     pub fn has_fixed_replicas(&self, paths: &BTreeSet<String>) -> bool {
         let charts = paths.iter().filter(|path| self.is_chart(path)).map(|chart| below(chart, "templates")).collect();
-        let texts = self.files_in(&charts).map(|file| String::from_utf8_lossy(&self.yaml[file]));
+        let texts = self.files_in(&charts).map(|file| decode_lossy(&self.yaml[file]));
         let deployments = Vec::from_iter(texts.filter(|text| text.lines().any(|line| line == "kind: Deployment")));
         let is_fixed = |line: &str| line.trim().strip_prefix("replicas: ").is_some_and(|it| it.parse::<u32>().is_ok());
         !deployments.is_empty() && deployments.iter().all(|text| text.lines().any(is_fixed))

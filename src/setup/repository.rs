@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use super::layout::{YamlFiles, below, is_in};
 use crate::api::workload::{as_agent, pod_source};
+use crate::encoding::decode_lossy;
 use crate::ids::TreePath;
 use crate::object::fields::changed_leaves;
 use crate::object::{Object, items};
@@ -54,7 +55,7 @@ impl TeamRepository<'_> {
     }
 
     pub fn mentioning(&self, word: &str) -> impl Iterator<Item = &TreePath> {
-        self.yaml.iter().filter(move |(_, text)| String::from_utf8_lossy(text).contains(word)).map(|(file, _)| file)
+        self.yaml.iter().filter(move |(_, text)| decode_lossy(text).contains(word)).map(|(file, _)| file)
     }
 
     pub fn documents(&self, file: &TreePath) -> Vec<Value> {

@@ -18,6 +18,7 @@ use crate::cli::common::manifest_files::readable_manifests_below;
 use crate::cli::common::rendered::read_rendered;
 use crate::cli::exit::{ExitStatus, Failure, not_found};
 use crate::cli::output::print_note;
+use crate::encoding::decode_lossy;
 use crate::git::working_tree::read_file;
 use crate::ids::AgentKey;
 use crate::manifest::load::load_file;
@@ -226,7 +227,7 @@ impl ObjectsByFile {
                 file.diagnostics.iter().find(|found| matches!(found.rule, CheckRule::Syntax | CheckRule::File))
             {
                 let contents = read_file(place, Rules::default().max_file_bytes).ok().flatten().unwrap_or_default();
-                let text = String::from_utf8_lossy(&contents);
+                let text = decode_lossy(&contents);
                 if text.contains(&*kind.kind) && text.contains(name) {
                     return Err(Failure::message(ExitStatus::Usage, error.render()));
                 }

@@ -8,6 +8,7 @@ use super::plan::{InitPlan, PlannedCheck};
 use crate::api::names::REGISTRATION_DELAY_ANNOTATION;
 use crate::api::workload::{RolloutMode, followed_deployment};
 use crate::cli::exit::Failure;
+use crate::encoding::decode_lossy;
 use crate::ids::AgentKey;
 use crate::object::{Kind, Object, ObjectKey, items};
 use crate::setup::agent::{CANARY_PURPOSE, CANARY_STEP, IN_PLACE_PURPOSE, IN_PLACE_STEP};
@@ -33,7 +34,7 @@ pub(super) fn plan(
     next_steps: String,
 ) -> Result<InitPlan, Failure> {
     let mut file = edit_object(yaml, &ObjectKey::agent(&agent), without_canaries)?;
-    let text = String::from_utf8_lossy(&file.text).replacen(CANARY_PURPOSE, IN_PLACE_PURPOSE, 1);
+    let text = decode_lossy(&file.text).replacen(CANARY_PURPOSE, IN_PLACE_PURPOSE, 1);
     file.text = text.replacen(CANARY_STEP, IN_PLACE_STEP, 1).into_bytes();
     let agents = plain_objects(yaml, &agent.namespace).into_iter().filter(|object| object.is_of(&Kind::AGENT_RUNTIME));
     if agents.count() == 1 && values.has_one_source() {

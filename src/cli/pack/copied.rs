@@ -13,6 +13,7 @@ use crate::cli::pack::content::{self, PACK_FILE, PackFiles};
 use crate::cli::pack::manifests::{ClonedManifests, data};
 use crate::cli::pack::request::PublishRequest;
 use crate::decision::publish_pack::{self, set_pack_version};
+use crate::encoding::decode_lossy;
 use crate::ids::AgentKey;
 use crate::object::{Kind, Object, ObjectKey};
 
@@ -67,7 +68,9 @@ impl ClonedManifests<'_> {
             |file: &str, text: &str| if file == PACK_FILE { set_pack_version(text, &version) } else { text.to_owned() };
         let is_same = |(file, text): (&String, &String)| {
             let published = config_map.at("/data").and_then(|data| data.get(file)?.as_str());
-            published.is_some_and(|published| comparable(file, text) == comparable(file, published))
+            // A published file can have a byte order mark, which `text` has lost.
+            let published = published.map(|published| decode_lossy(published.as_bytes()));
+            published.is_some_and(|published| comparable(file, text) == comparable(file, &published))
         };
         if files.removed.is_empty() && files.content.iter().all(is_same) {
             return Err(not_found(format!("nothing to publish: {name} {version} has the same content")));

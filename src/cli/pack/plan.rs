@@ -17,7 +17,7 @@ use crate::cli::pack::request::PublishRequest;
 use crate::decision::publish_pack::{
     AgentChoice, BadAgent, ChosenAgents, ManifestFiles, NewPackVersion, new_version, other_change, set_pack_version,
 };
-use crate::encoding::Encoding;
+use crate::encoding::bytes_to_write;
 use crate::git::checkout::Checkout;
 use crate::git::{Repository, RepositoryError};
 use crate::ids::{AgentKey, BlobId, CommitSha, TreePath};
@@ -257,7 +257,7 @@ impl ClonedManifests<'_> {
         let file = |(name, text): (&String, &String)| {
             let file = directory.join(name).canonicalize().ok()?;
             let path = TreePath::new(file.strip_prefix(self.root).ok()?.to_str()?);
-            let contents = Encoding::of(&self.read(&path)?).encode(text);
+            let contents = bytes_to_write(text.clone(), &self.read(&path)?);
             Some((path, contents))
         };
         content.iter().filter_map(file).collect()

@@ -62,7 +62,7 @@ impl ClonedManifests<'_> {
             let manifest = &self.desired.objects[&new.config_map];
             let text = self.read(&manifest.file).unwrap_or_default();
             let text = decode_lossy(&text);
-            let file = FileFields::read(&manifest.file, text.as_bytes());
+            let file = FileFields::read(&manifest.file, &text);
             place_in_manifest(check.of_config_map(&manifest.object()), manifest, file.as_ref())
         };
         Ok(found.iter().map(Diagnostic::render).collect())

@@ -109,7 +109,7 @@ impl PreviewedManifests {
         }
         let mut files = self.read(lines.keys().copied().collect());
         for (path, contents) in &mut files {
-            if let Some(part) = only_documents_at(path, contents, &lines[path]) {
+            if let Some(part) = only_documents_at(path, contents, &lines[path]).map(String::into_bytes) {
                 *contents = part.into();
             }
         }

@@ -40,14 +40,9 @@ pub(super) fn insert_lines(text: &str, at: usize, lines: &str) -> Splice {
     Splice { start: at, end: at, text }
 }
 
-/// The start of the line of `at`, after a byte order mark.
+/// The start of the line of `at`.
 pub(super) fn line_start(text: &str, at: usize) -> usize {
-    let start = text[..at].rfind('\n').map_or(0, |newline| newline + 1);
-    if start == 0 && text.starts_with('\u{feff}') && at >= '\u{feff}'.len_utf8() {
-        '\u{feff}'.len_utf8()
-    } else {
-        start
-    }
+    text[..at].rfind('\n').map_or(0, |newline| newline + 1)
 }
 
 /// The end of the line of `at`, with its line break.

@@ -1,4 +1,5 @@
-//! Edits one object in a YAML or JSON file and leaves everything else as it is, byte for byte.
+//! Edits one object in a YAML or JSON file and leaves all other text as it is. An edited file is
+//! UTF-8 without a byte order mark.
 //!
 //! The syntax tree of `yaml-edit` gives the positions, and the new text is inserted between the old
 //! bytes. Then the edited file is parsed again: [`ObjectInFile::replace`] returns a file in which
@@ -24,7 +25,7 @@ use std::ops::Range;
 
 use serde_json::Value;
 
-use crate::encoding::{Encoding, decode};
+use crate::encoding::{bytes_to_write, decode};
 use crate::ids::TreePath;
 use crate::manifest::{
     Content, Diagnostic, Document, Node, ParseBudget, Position, check_keys, documents, parse_document,
@@ -58,7 +59,7 @@ impl fmt::Display for Blocked {
 #[derive(Clone, Debug)]
 pub struct ObjectInFile<'a> {
     place: DocumentInFile<'a>,
-    encoding: Encoding,
+    bytes: &'a [u8],
     object: Object,
 }
 
@@ -88,7 +89,7 @@ pub fn find_object<'a>(
 ) -> Result<ObjectInFile<'a>, Blocked> {
     let blocked = |line, why: String| Blocked { file: file.clone(), line, why };
     let text = decode(bytes)
-        .map_err(|error| blocked(Some(lines::line_number(&error.before, error.before.len())), error.to_string()))?;
+        .map_err(|error| blocked(Some(lines::line_number(error.before(), error.before().len())), error.to_string()))?;
     let invalid = |error: Diagnostic| blocked(Some(error.position.line.into()), error.message);
     let (mut found, mut first_error, mut budget) = (Vec::new(), None, ParseBudget::of_file(&text));
     for (index, document) in documents(file, &text).map_err(invalid)?.into_iter().enumerate() {
@@ -112,7 +113,7 @@ pub fn find_object<'a>(
         (1, _) => {
             let (object, document, range, data, item) = found.remove(0);
             let place = DocumentInFile { file, text, document, range, data, item };
-            Ok(ObjectInFile { place, encoding: Encoding::of(bytes), object })
+            Ok(ObjectInFile { place, bytes, object })
         }
         (0, Some(error)) => Err(error),
         (0, None) => Err(blocked(None, format!("{key} not found"))),
@@ -167,7 +168,7 @@ pub fn edit_document(
     let mut new = data.clone();
     change(&mut new);
     let found = DocumentInFile { file, text, document, range, data, item: None };
-    Ok(Encoding::of(bytes).encode(&found.edited_text(&new)?))
+    Ok(bytes_to_write(found.edited_text(&new)?, bytes))
 }
 
 /// An object as a YAML document.
@@ -175,18 +176,13 @@ pub fn render_object(object: &Value) -> String {
     render::document(object, &TreePath::new("new.yaml")) + "\n"
 }
 
-/// The file at `path` with one more document. A file that has no contents yet gets `encoding`.
-pub(super) fn add_document(
-    path: &TreePath,
-    contents: Option<&[u8]>,
-    encoding: Encoding,
-    document: &str,
-) -> Result<Vec<u8>, Blocked> {
+/// The file at `path` with one more document.
+pub(super) fn add_document(path: &TreePath, contents: Option<&[u8]>, document: &str) -> Result<String, Blocked> {
     let blocked = |why| Blocked { file: path.clone(), line: None, why };
     let old = decode(contents.unwrap_or_default()).map_err(|error| blocked(error.to_string()))?;
     // A JSON file can have several values, without anything in between.
     let separator = if path.as_str().ends_with(".json") { "" } else { "---" };
-    Ok(contents.map_or(encoding, Encoding::of).encode(&append(&old, separator, document)))
+    Ok(append(&old, separator, document))
 }
 
 /// A file with one more document, after the line `separator` unless that is empty.
@@ -226,13 +222,13 @@ impl ObjectInFile<'_> {
         &self.object
     }
 
-    /// Returns the whole file, in its encoding, with `new` in place of the object. Only the fields
-    /// that differ are written.
+    /// Returns the whole file with `new` in place of the object. Only the fields that differ are
+    /// written.
     ///
     /// # Errors
     /// If the edit would also change anything else.
     pub fn replace(&self, new: &Object) -> Result<Vec<u8>, Blocked> {
-        self.place.edited_text(&new.clone().into_value()).map(|text| self.encoding.encode(&text))
+        self.place.edited_text(&new.clone().into_value()).map(|text| bytes_to_write(text, self.bytes))
     }
 
     /// Returns the document of the object with `new` in its place, without the rest of the file.

@@ -11,7 +11,6 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use super::edit::{Blocked, add_document, find_object};
-use crate::encoding::Encoding;
 use crate::ids::{AgentKey, TreePath};
 use crate::manifest::Desired;
 use crate::object::{Kind, Object, ObjectKey};
@@ -165,8 +164,8 @@ pub fn add_copy(
         (None, Some((stem, extension @ "json"))) => TreePath::new(format!("{stem}-{}.{extension}", new.version)),
         (None, _) => file.clone(),
     };
-    let contents = add_document(&path, read(&path).as_deref(), Encoding::of(&text), &found.copy(&object)?)?;
-    Ok((path, contents))
+    let contents = add_document(&path, read(&path).as_deref(), &found.copy(&object)?)?;
+    Ok((path, contents.into_bytes()))
 }
 
 /// Replaces labels or annotations whose value is the old version.

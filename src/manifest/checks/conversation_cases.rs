@@ -9,6 +9,7 @@ use crate::api::analysis::conversation::{JudgeModel, Pricing, TestCase, TestSour
 use crate::api::analysis::placeholders::BuiltInArguments;
 use crate::api::analysis::{Metric, RolloutAnalysis};
 use crate::api::{AgentRuntime, ConversationQuery, Rollout};
+use crate::encoding::decode;
 use crate::ids::TreePath;
 use crate::manifest::test_files::cases::{JUDGE_HINT, NO_JUDGE, file_notes, lacks_judge, read_cases, read_config_map};
 use crate::object::{Kind, Object, ObjectKey};
@@ -126,7 +127,8 @@ fn check_config_map(
         return found;
     }
     let contents = read(&manifest.file);
-    let fields = contents.as_deref().and_then(|contents| FileFields::read(&manifest.file, contents));
+    let text = contents.as_deref().and_then(|contents| decode(contents).ok());
+    let fields = text.as_deref().and_then(|text| FileFields::read(&manifest.file, text));
     let place = |found: Diagnostic| {
         let file = found.file.as_str().to_owned();
         place_in_config_map(vec![found], manifest, (&file, file_text(&config_map, &file)), fields.as_ref())

@@ -255,10 +255,8 @@ pub struct FileFields<'a> {
 }
 
 impl<'a> FileFields<'a> {
-    /// Reads the file at `path`, in UTF-8. `None`: it is not valid any more.
-    pub fn read(path: &TreePath, contents: &'a [u8]) -> Option<Self> {
-        let text = std::str::from_utf8(contents).ok()?;
-        let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+    /// Reads the file at `path`. `None`: it is not valid any more.
+    pub fn read(path: &TreePath, text: &'a str) -> Option<Self> {
         let mut budget = ParseBudget::of_file(text);
         let documents = documents(path, text).ok()?.into_iter();
         let documents = documents.filter_map(|document| parse_document(document, &mut budget).ok()).collect();

@@ -13,7 +13,7 @@ use std::sync::{Arc, LazyLock};
 use super::workload::rules::check_follow;
 use crate::api::names::IGNORE_ANNOTATION;
 use crate::api::workload::{WORKLOAD_KINDS, deployment_of};
-use crate::encoding::{InvalidEncoding, decode, decode_lossy};
+use crate::encoding::{InvalidEncoding, decode};
 use crate::ids::TreePath;
 use crate::object::{Kind, Object, ObjectKey};
 
@@ -55,9 +55,9 @@ pub(super) fn load_against(path: &TreePath, bytes: &[u8], rules: &Rules, schemas
     }
     let text = match decode(bytes) {
         Ok(text) => text,
-        Err(error) => return invalid_encoding(path, bytes, &error, rules, schemas),
+        Err(error) => return invalid_encoding(path, &error, rules, schemas),
     };
-    let text = text.strip_prefix('\u{feff}').unwrap_or(&text);
+    let text = &*text;
     let mut loader = Loader::new(path, text, rules, schemas);
     match documents(path, text) {
         _ if text.starts_with(object_rules::LFS_POINTER) => {
@@ -79,16 +79,10 @@ pub(super) fn is_read_alike(a: &TreePath, b: &TreePath) -> bool {
     has_json_name(a) == has_json_name(b) && has_marking_name(a) == has_marking_name(b)
 }
 
-fn invalid_encoding(
-    path: &TreePath,
-    bytes: &[u8],
-    error: &InvalidEncoding,
-    rules: &Rules,
-    schemas: &Schemas,
-) -> LoadedFile {
-    let before = error.before.strip_prefix('\u{feff}').unwrap_or(&error.before);
+fn invalid_encoding(path: &TreePath, error: &InvalidEncoding, rules: &Rules, schemas: &Schemas) -> LoadedFile {
+    let before = error.before();
     let mut loader = Loader::new(path, before, rules, schemas);
-    loader.hides_source |= may_contain_secret(&decode_lossy(bytes));
+    loader.hides_source |= may_contain_secret(&error.lossy);
     loader.unreadable(Diagnostic::of_file(path, end_of(before), error.to_string()).hint("save the file as UTF-8"));
     loader.finish()
 }

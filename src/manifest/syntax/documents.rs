@@ -36,17 +36,13 @@ impl Document<'_> {
     }
 }
 
-/// The documents of a file, without its byte order mark. As in kubectl, a JSON file may contain
-/// several values.
+/// The documents of a file. As in kubectl, a JSON file may contain several values.
 ///
 /// # Errors
 /// If a JSON file is not valid JSON.
-pub fn documents<'a>(path: &TreePath, file: &'a str) -> Result<Vec<Document<'a>>, Diagnostic> {
-    let text = file.strip_prefix('\u{feff}').unwrap_or(file);
+pub fn documents<'a>(path: &TreePath, text: &'a str) -> Result<Vec<Document<'a>>, Diagnostic> {
     let is_json = has_json_name(path) && text.trim_start().starts_with('{');
-    let mut documents = if is_json { json_documents(text)? } else { yaml_documents(text) };
-    documents.iter_mut().for_each(|document| document.start += file.len() - text.len());
-    Ok(documents)
+    if is_json { json_documents(text) } else { Ok(yaml_documents(text)) }
 }
 
 pub fn has_json_name(path: &TreePath) -> bool {
@@ -54,9 +50,8 @@ pub fn has_json_name(path: &TreePath) -> bool {
 }
 
 /// The file with only the documents that have one of these `lines`, from 1. The lines of the others
-/// become empty, so that all lines keep their numbers. The result is UTF-8. `None`: the file cannot
-/// be read.
-pub fn only_documents_at(path: &TreePath, file: &[u8], lines: &BTreeSet<u32>) -> Option<Vec<u8>> {
+/// become empty, so that all lines keep their numbers. `None`: the file cannot be read.
+pub fn only_documents_at(path: &TreePath, file: &[u8], lines: &BTreeSet<u32>) -> Option<String> {
     let file = &*decode(file).ok()?;
     let documents = documents(path, file).ok()?;
     let starts = documents.iter().skip(1).map(|document| document.start).chain([file.len()]);
@@ -73,7 +68,7 @@ pub fn only_documents_at(path: &TreePath, file: &[u8], lines: &BTreeSet<u32>) ->
         }
         start = end;
     }
-    Some(text.into_bytes())
+    Some(text)
 }
 
 /// A line that ends the same document, and has nothing else.
@@ -190,7 +185,7 @@ mod tests {
         let file = "# c\na: 1\n---\nb: |+\n  x\n--- # next\nc: 3\nd: 4\n...\ne: 5\n";
         let only = |path: &str, file: &str, lines: &[u32]| {
             let lines = lines.iter().copied().collect();
-            String::from_utf8(only_documents_at(&TreePath::new(path), file.as_bytes(), &lines).unwrap()).unwrap()
+            only_documents_at(&TreePath::new(path), file.as_bytes(), &lines).unwrap()
         };
         assert_eq!(only("a.yaml", file, &[2]), "# c\na: 1\n---\n\n\n---\n\n\n...\n\n");
         assert_eq!(only("a.yaml", file, &[4]), "\n\n---\nb: |+\n  x\n---\n\n\n...\n\n");

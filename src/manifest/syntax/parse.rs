@@ -138,7 +138,7 @@ fn parse_file(file: &str, is_string: IsString) -> Result<Node, Vec<Diagnostic>> 
     if !errors.is_empty() {
         return Err(errors);
     }
-    restore_strings(&mut node, &Lines::new(file.strip_prefix('\u{feff}').unwrap_or(file)), is_string);
+    restore_strings(&mut node, &Lines::new(file), is_string);
     Ok(node)
 }
 

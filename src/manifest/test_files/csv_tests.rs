@@ -131,7 +131,6 @@ fn error(at: Position, why: impl Into<String>) -> Diagnostic {
 
 /// The rows that are not empty, with their positions.
 fn rows(file: &str) -> Result<Vec<(Position, StringRecord)>, Diagnostic> {
-    let file = file.strip_prefix('\u{feff}').unwrap_or(file);
     let first = file.lines().find(|line| !line.trim().is_empty()).unwrap_or_default();
     let delimiter = DELIMITERS.into_iter().find(|it| first.contains(*it)).unwrap_or(DELIMITERS[0]);
     // The library lets an open quote take the rest of the file, and drops one within a cell.

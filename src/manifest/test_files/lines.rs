@@ -8,14 +8,12 @@ use regex::Regex;
 use serde_json::{Value, json};
 
 use super::messages::Recording;
-use super::{file_text, has_ending};
+use super::{file_text, has_ending, without_byte_order_mark};
 use crate::api::analysis::conversation::recorded::{USER_QUESTION, UserQuestion};
 use crate::api::analysis::conversation::{MAX_CASES, MAX_TEXT_BYTES};
 use crate::manifest::syntax::{CheckRule, Content, Diagnostic, Node, Position, parse_yaml_1_2};
 use crate::object::Object;
 use crate::text::some_of;
-
-const BYTE_ORDER_MARK: char = '\u{feff}';
 
 /// The fields beside `messages` that Serin reads. In an export, others such as `description` and
 /// `request` have another meaning, and can contain users' text.
@@ -184,7 +182,7 @@ fn starts_with_recording(text: &str) -> bool {
 /// Whether a `.txt` file has tests in YAML, which is how earlier releases read each such file.
 fn is_yaml(config_map: &Object, text: &str) -> bool {
     // A syntax error must not turn tests into questions that check nothing.
-    if TEST_KEY.is_match(text.trim_start_matches(BYTE_ORDER_MARK)) {
+    if TEST_KEY.is_match(text) {
         return true;
     }
     let names_file = |path: &str| {
@@ -200,7 +198,7 @@ fn is_yaml(config_map: &Object, text: &str) -> bool {
 /// The lines that are not blank. Files that were concatenated can have several byte order marks.
 fn filled_lines(text: &str) -> impl Iterator<Item = (Position, &str)> {
     let lines = (1..).zip(text.lines());
-    let lines = lines.map(|(line, text)| (Position { line, column: 1 }, text.trim_start_matches(BYTE_ORDER_MARK)));
+    let lines = lines.map(|(line, text)| (Position { line, column: 1 }, without_byte_order_mark(text)));
     lines.filter(|(_, text)| !text.trim().is_empty())
 }
 

@@ -28,7 +28,12 @@ pub(super) const NOT_UTF_8: &str = "it is in binaryData; save the file as UTF-8"
 const PROMPT_SEPARATOR: &str = "---";
 
 pub(super) fn file_text<'a>(config_map: &'a Object, key: &str) -> Option<&'a str> {
-    config_map.at("/data")?.get(key)?.as_str()
+    config_map.at("/data")?.get(key)?.as_str().map(without_byte_order_mark)
+}
+
+/// kubectl and kustomize copy a file into a ConfigMap with its byte order mark.
+fn without_byte_order_mark(text: &str) -> &str {
+    text.trim_start_matches('\u{feff}')
 }
 
 /// kubectl and kustomize put a file with another encoding into `binaryData`.

@@ -20,7 +20,7 @@ const UNUSED: [&str; 5] = ["turns", "metadata", "providers", "targets", "provide
 /// Checks the variables and the values of assertions in `file`, which was parsed to `root`.
 pub(super) fn check(root: &Node, file: &str) -> Vec<Diagnostic> {
     let mut found = Vec::new();
-    walk(root, &Lines::new(file.strip_prefix('\u{feff}').unwrap_or(file)), "", false, &mut found);
+    walk(root, &Lines::new(file), "", false, &mut found);
     found
 }
 

@@ -1,7 +1,7 @@
 //! Files as people save them: other encodings, invisible characters, and near misses.
 
 use super::*;
-use crate::encoding::Encoding;
+use crate::encoding::tests::utf16_files;
 use crate::manifest::{Diagnostic, KindRule, SourceUsage, add_positions, parse_strings, propose_all_kinds};
 
 const MAP: &str = "apiVersion: v1\nkind: ConfigMap\nmetadata: { name: map }\n";
@@ -16,8 +16,7 @@ fn shown(text: &str) -> String {
 #[test]
 fn utf16_is_read_like_utf8() {
     let text = format!("# größe 😀\n{AGENT}---\n{MAP}data: {{ ä😀: 1 }}\n").replace('\n', "\r\n");
-    for encoding in [Encoding::Utf16Le, Encoding::Utf16Be] {
-        let bytes = encoding.encode(&text);
+    for bytes in utf16_files(&text) {
         let found = assemble([&load_with("agent.yaml", &bytes, &Rules::default())]);
         assert_eq!((found.objects.len(), &found), (1, &desired(&text)));
 
@@ -31,8 +30,8 @@ fn utf16_is_read_like_utf8() {
 
 #[test]
 fn utf16_without_a_byte_order_mark_is_named() {
-    for encoding in [Encoding::Utf16Le, Encoding::Utf16Be] {
-        let found = render(&assemble([&load_with("a.yaml", &encoding.encode(AGENT)[2..], &Rules::default())]));
+    for bytes in utf16_files(AGENT) {
+        let found = render(&assemble([&load_with("a.yaml", &bytes[2..], &Rules::default())]));
         assert!(found.contains("UTF-16 without a byte order mark"), "{found}");
     }
 }

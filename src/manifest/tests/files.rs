@@ -222,7 +222,7 @@ fn unreadable_files_are_errors() {
       1 | version https://git-lfs.github.com/spec/v1
         | ^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^
       hint: commit the file without LFS
-    utf16.yaml:1:2: the file is not valid UTF-16
+    utf16.yaml:1:2: the file is not valid UTF-16LE
       1 | a
         |  ^
       hint: save the file as UTF-8

@@ -8,6 +8,7 @@ use serde_json::Value;
 use super::history::{MAX_COMMITS, RevertPaths};
 use super::tool::ToolReader;
 use crate::blame::ChangedPaths;
+use crate::encoding::decode_lossy;
 use crate::follow::tool_report::ToolReport;
 use crate::git::{LastChange, RepositoryError, Snapshot};
 use crate::ids::CommitSha;
@@ -95,7 +96,7 @@ async fn charts_in(paths: &RevertPaths<'_>, snapshot: &Snapshot) -> Result<Vec<C
     let blobs = Vec::from_iter(of_charts.map(|(_, blob)| blob.clone()));
     let mut charts = Vec::new();
     for text in paths.repository.read(&blobs, MAX_CHART_FILE_BYTES).await?.into_iter().flatten() {
-        let file: Value = serde_saphyr::from_slice(&text).unwrap_or_default();
+        let file: Value = serde_saphyr::from_str(&decode_lossy(&text)).unwrap_or_default();
         for chart in file["dependencies"].as_array().into_iter().flatten().chain([&file]) {
             let name = chart["alias"].as_str().or(chart["name"].as_str()).unwrap_or_default();
             let version = chart["version"].as_str().unwrap_or_default();

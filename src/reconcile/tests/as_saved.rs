@@ -1,20 +1,20 @@
 //! The daemon with files as people save them.
 
 use super::*;
-use crate::encoding::Encoding;
+use crate::encoding::tests::utf16_files;
 
 #[test]
-fn a_promotion_keeps_the_encoding_of_the_manifest() {
-    for encoding in [Encoding::Utf16Le, Encoding::Utf16Be] {
-        let saved = |text: String| encoding.encode(&format!("# größe\n{text}").replace('\n', "\r\n"));
+fn a_promotion_writes_a_utf16_manifest_as_utf8() {
+    let saved = |text: String| format!("# größe\n{text}").replace('\n', "\r\n");
+    for file in utf16_files(&saved(agent("2.0.0", STEPS))) {
         let mut test = AgentTest::new(STEPS);
         test.run_for(20);
-        test.commit([(TreePath::new(AGENT), Some(saved(agent("2.0.0", STEPS))))].into());
+        test.commit([(TreePath::new(AGENT), Some(file))].into());
         test.fetch();
         test.run_for(60);
         assert_eq!(test.promoted(), (1, "2.0.0".to_owned()));
         let files = test.repository.files(&test.repository.tip(&test.branch).unwrap());
-        assert_eq!(*files[&TreePath::new(AGENT)], *saved(agent("", STEPS).replace("1.0.0", "2.0.0")));
+        assert_eq!(*files[&TreePath::new(AGENT)], *saved(agent("", STEPS).replace("1.0.0", "2.0.0")).as_bytes());
     }
 }
 

@@ -7,6 +7,7 @@ use super::kustomization::FILE_NAMES;
 use super::origins::{Spot, text};
 use super::own_files::with_entry;
 use crate::api::references::{Reference, ReferenceField, images, references};
+use crate::encoding::decode_lossy;
 use crate::ids::TreePath;
 use crate::manifest::{CheckRule, Diagnostic, Position};
 use crate::object::{ImageRef, Kind, Object, ObjectKey};
@@ -44,7 +45,7 @@ impl Overlay {
             for (i, entry) in std::mem::take(entries).into_iter().enumerate() {
                 let in_file =
                     crate::render::resolve(&inputs.root, text(&entry["path"])).and_then(|it| inputs.files.get(&it));
-                let patch = in_file.map_or(text(&entry["patch"]).into(), |it| String::from_utf8_lossy(it));
+                let patch = in_file.map_or(text(&entry["patch"]).into(), |it| decode_lossy(it));
                 // Skip patches with `$patch`. They can delete an object, and its mark with it.
                 if entry["target"].is_object() && !patch.contains("$patch") {
                     let mark = format!("serin-probe-{list}-{i}-x");
@@ -138,7 +139,7 @@ impl Build {
             let origin = self.origin(&object).filter(|it| it.is_generated() && !it.was_named(object.name()))?;
             // The declared name counts as a use too, because a stale reference has its own warning.
             let names = [object.name(), &format!(": {}\n", origin.declared_name())].map(str::to_owned);
-            let is_named = |text: &[u8]| names.iter().any(|name| String::from_utf8_lossy(text).contains(name));
+            let is_named = |text: &[u8]| names.iter().any(|name| decode_lossy(text).contains(name));
             self.texts().all(|(other, text)| other == path || !is_named(text)).then(|| {
                 let message = format!("the generator has no effect, because nothing names {}", origin.declared_name());
                 self.warning(&origin.declared, &message).hint("correct its name or the reference, or remove it")
@@ -160,11 +161,11 @@ impl Build {
                 !key.ends_with("name") && ImageRef::parse(it.trim_matches(['"', '\''])).repository == name
             })
         };
-        self.texts().any(|(_, text)| String::from_utf8_lossy(text).lines().any(is_it))
+        self.texts().any(|(_, text)| decode_lossy(text).lines().any(is_it))
     }
 
     fn has_text(&self, part: &str) -> bool {
-        self.texts().any(|(_, text)| String::from_utf8_lossy(text).contains(part))
+        self.texts().any(|(_, text)| decode_lossy(text).contains(part))
     }
 
     fn objects(&self) -> impl Iterator<Item = (&TreePath, Object)> {

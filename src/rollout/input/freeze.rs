@@ -100,12 +100,11 @@ impl Freeze {
     pub fn parse(contents: &[u8]) -> Result<Self, Diagnostic> {
         let invalid = |at, why: &str| Diagnostic::of_file(&TreePath::new(FREEZE_FILE), at, why);
         let text = decode(contents).map_err(|error| invalid(Position::START, &error.to_string()))?;
-        let text = text.trim_start_matches('\u{feff}');
-        let freeze: Self = serde_saphyr::from_str(text).map_err(|error: serde_saphyr::Error| {
+        let freeze: Self = serde_saphyr::from_str(&text).map_err(|error: serde_saphyr::Error| {
             let error = error.without_snippet();
             let narrow = |n: u64| u32::try_from(n).unwrap_or(u32::MAX).max(1);
             let at = error.location().map(|at| Position { line: narrow(at.line()), column: narrow(at.column()) });
-            if let Some(found) = at.and_then(|at| misplaced_character(text, at)) {
+            if let Some(found) = at.and_then(|at| misplaced_character(&text, at)) {
                 return Diagnostic { hint: found.hint, ..invalid(found.position, &found.message) };
             }
             let why = one_line(&error.to_string());
@@ -214,7 +213,7 @@ mod tests {
 
     #[test]
     fn a_freeze_is_read_as_people_save_it() {
-        let utf16 = crate::encoding::Encoding::Utf16Le.encode("reason: größer\r\n");
+        let [utf16, _] = crate::encoding::tests::utf16_files("reason: größer\r\n");
         assert_eq!(Freeze::parse(&utf16).unwrap().reason, "größer");
         let error = Freeze::parse("reason:\u{a0}away\n".as_bytes()).unwrap_err();
         assert_eq!(error.to_string(), ".serin/freeze:1:8: unexpected no-break space (U+00A0)");

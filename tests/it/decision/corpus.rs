@@ -162,7 +162,9 @@ fn check_value(before: &str, after: &str, outcome: Outcome) -> Result<(), String
 fn check_variants(name: &str, text: &str, decision: &Decision, edited: &str, failures: &mut String) {
     for Variant { name: variant, write } in VARIANTS {
         let planned = plan(decision, &TreePath::new(name), write(text).as_bytes(), DEFAULT_NAMESPACE);
-        let expected = write(edited);
+        let written = write(edited);
+        // An edit drops the byte order mark.
+        let expected = written.trim_start_matches('\u{feff}');
         if !matches!(&planned, Planned::Edit { contents, .. } if *contents == expected.as_bytes()) {
             let _ = writeln!(failures, "{name}, {}, {variant}: {}", decision.outcome.as_str(), show(&planned));
         }

@@ -208,7 +208,7 @@ fn errors_in_other_documents_do_not_matter() {
     let dots = format!("a: [\n...\n{AGENT}...\n# the end");
     assert_eq!(run(&dots, &change).unwrap(), format!("a: [\n...\n{edited}...\n# the end"));
     let marked = format!("\u{feff}# first\na: [\n---\n{AGENT}");
-    assert_eq!(run(&marked, &change).unwrap(), format!("\u{feff}# first\na: [\n---\n{edited}"));
+    assert_eq!(run(&marked, &change).unwrap(), format!("# first\na: [\n---\n{edited}"));
     let blocked = run("a: 1\n---\nkind: AgentRuntime\nmetadata: [\n", &change).unwrap_err();
     assert_eq!(blocked.line, Some(4), "{blocked}");
     let blocked = run(&format!("{AGENT}---\na: [\n---\n{AGENT}"), &change).unwrap_err();
