@@ -4,17 +4,14 @@
 use std::borrow::Cow;
 use std::fmt;
 
-/// Cyrillic letters, and the Latin ones that they look like.
-const CYRILLIC: (&str, &str) = ("АВЕКМНОРСТХІЈЅаеорсухіјѕ", "ABEKMHOPCTXIJSaeopcyxijs");
-
-/// The same for Greek letters.
-const GREEK: (&str, &str) = ("ΑΒΕΖΗΙΚΜΝΟΡΤΥΧον", "ABEZHIKMNOPTYXov");
+/// Cyrillic and Greek letters that look like those of [`LATIN`], in the same order.
+const LETTERS: &str = "АВЕКМНОРСТХІЈЅаеорсухіјѕΑΒΕΖΗΙΚΜΝΟΡΤΥΧον";
+const LATIN: &str = "ABEKMHOPCTXIJSaeopcyxijsABEZHIKMNOPTYXov";
 
 /// A character that is not what it seems to be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LookAlike {
     character: char,
-    name: &'static str,
     /// The ASCII character that it looks like. `None`: it is invisible.
     plain: Option<char>,
 }
@@ -22,33 +19,18 @@ pub struct LookAlike {
 impl LookAlike {
     /// `None`: the character is what it seems to be.
     pub fn of(character: char) -> Option<Self> {
-        let letter = |(letters, latin): (&str, &str)| {
-            letters.chars().zip(latin.chars()).find_map(|(letter, latin)| (letter == character).then_some(latin))
-        };
-        let (name, plain) = match character {
+        let plain = match character {
             '\0'..='\u{7f}' => return None,
-            '\u{a0}' | '\u{2007}' | '\u{202f}' => ("no-break space", Some(' ')),
-            '\u{3000}' => ("full-width space", Some(' ')),
-            '\u{85}' | '\u{2028}' | '\u{2029}' => ("Unicode line separator", Some(' ')),
-            _ if character.is_whitespace() => ("typographic space", Some(' ')),
-            '\u{200b}' => ("zero-width space", None),
-            '\u{ad}' => ("soft hyphen", None),
-            '\u{feff}' => ("byte order mark", None),
-            '\u{200e}' | '\u{200f}' | '\u{61c}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' => {
-                ("text direction mark", None)
-            }
-            '\u{200c}' | '\u{200d}' | '\u{2060}'..='\u{2064}' | '\u{34f}' | '\u{180e}' | '\u{fe00}'..='\u{fe0f}' => {
-                ("zero-width character", None)
-            }
-            '\u{2010}'..='\u{2015}' | '\u{2212}' => ("typographic dash", Some('-')),
-            '\u{2018}'..='\u{201b}' => ("typographic quote", Some('\'')),
-            '\u{201c}'..='\u{201f}' => ("typographic quote", Some('"')),
-            '\u{ff01}'..='\u{ff5e}' => ("full-width character", char::from_u32(u32::from(character) - 0xfee0)),
-            '\u{370}'..='\u{3ff}' => ("Greek letter", Some(letter(GREEK)?)),
-            '\u{400}'..='\u{4ff}' => ("Cyrillic letter", Some(letter(CYRILLIC)?)),
-            _ => return None,
+            _ if character.is_whitespace() => Some(' '),
+            _ if is_invisible(character) => None,
+            '\u{2010}'..='\u{2015}' | '\u{2212}' => Some('-'),
+            '\u{2018}'..='\u{201b}' => Some('\''),
+            '\u{201c}'..='\u{201f}' => Some('"'),
+            // The full-width forms of ASCII.
+            '\u{ff01}'..='\u{ff5e}' => char::from_u32(u32::from(character) - 0xfee0),
+            _ => Some(LETTERS.chars().zip(LATIN.chars()).find(|(letter, _)| *letter == character)?.1),
         };
-        Some(Self { character, name, plain })
+        Some(Self { character, plain })
     }
 
     /// Whether it looks like a space.
@@ -64,7 +46,7 @@ impl LookAlike {
     /// What to do about it.
     pub fn hint(self) -> String {
         match self.plain {
-            None => "delete this invisible character".to_owned(),
+            None => "delete it".to_owned(),
             Some(' ') => "replace it with an ordinary space".to_owned(),
             Some(plain) => format!("replace it with the ASCII character `{plain}`"),
         }
@@ -72,10 +54,17 @@ impl LookAlike {
 }
 
 impl fmt::Display for LookAlike {
-    /// `no-break space (U+00A0)`.
+    /// `non-ASCII character \u{a0}`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} (U+{:04X})", self.name, u32::from(self.character))
+        let kind = if self.plain.is_some() { "non-ASCII" } else { "invisible" };
+        write!(f, "{kind} character {}", self.character.escape_default())
     }
+}
+
+/// Joiners, marks of the text direction, variation selectors and other characters without a width.
+fn is_invisible(c: char) -> bool {
+    matches!(c, '\u{ad}' | '\u{34f}' | '\u{61c}' | '\u{180e}' | '\u{feff}' | '\u{fe00}'..='\u{fe0f}')
+        || matches!(c, '\u{200b}'..='\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2060}'..='\u{2064}' | '\u{2066}'..='\u{2069}')
 }
 
 /// The character that `c` seems to be. `None`: it is invisible.
@@ -123,9 +112,7 @@ mod tests {
     fn a_text_becomes_what_it_looks_like() {
         assert_eq!(plain("ｋｉｎｄ：\u{a0}\u{201c}\u{410}g\u{200b}ent\u{2013}1\u{201d}"), "kind: \"Agent-1\"");
         assert_eq!(plain("größe ж 日本"), "größe ж 日本");
-        for (letters, latin) in [CYRILLIC, GREEK] {
-            assert!(letters.chars().all(|c| !c.is_ascii()));
-            assert_eq!(plain(letters), latin);
-        }
+        assert!(LETTERS.chars().all(|c| !c.is_ascii()));
+        assert_eq!(plain(LETTERS), LATIN);
     }
 }

@@ -1,4 +1,4 @@
-//! Names the invisible and look-alike characters that are the cause of a problem.
+//! Reports the invisible and look-alike characters that are the cause of a problem.
 //!
 //! Prompts are in all languages, so such characters only count in the syntax, in keys, and in
 //! values that are one word.
@@ -76,7 +76,7 @@ impl OddWord {
 
     fn diagnostic(&self, at: Position, rule: CheckRule) -> Diagnostic {
         let role = if self.role == WordRole::Key { "key" } else { "value" };
-        let message = format!("the {role} contains a {}", self.character);
+        let message = format!("the {role} contains the {}", self.character);
         Diagnostic::new(at, rule, self.field.clone(), message).hint(self.character.hint())
     }
 }
@@ -150,7 +150,7 @@ impl OddWords {
         // The other rules are about what a valid field means.
         for diagnostic in found.iter_mut().filter(|found| !found.rule.is_optional()) {
             if let Some(OddWord { character, .. }) = self.0.get(&diagnostic.position) {
-                diagnostic.message = format!("{}; it contains a {character}", diagnostic.message);
+                diagnostic.message = format!("{}; it contains the {character}", diagnostic.message);
                 if !diagnostic.hint.as_deref().is_some_and(spelling::is_suggestion) {
                     diagnostic.hint = Some(character.hint());
                 }

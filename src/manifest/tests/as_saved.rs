@@ -39,10 +39,10 @@ fn utf16_without_a_byte_order_mark_is_named() {
 #[test]
 fn a_document_of_our_group_is_never_skipped_in_silence() {
     for (right, wrong, words) in [
-        ("AgentRuntime", "ＡｇｅｎｔＲｕｎｔｉｍｅ", "(U+FF21)\n  6 | kind: Ａ"),
+        ("AgentRuntime", "ＡｇｅｎｔＲｕｎｔｉｍｅ", "\\u{ff21}\n  6 | kind: Ａ"),
         ("AgentRuntime", "ＡｇｅｎｔＲｕｎｔｉｍｅ", "did you mean `AgentRuntime`?"),
-        ("AgentRuntime", "\u{410}gentRuntime", "Cyrillic letter (U+0410)"),
-        ("AgentRuntime", "AgentRuntime\u{200b}", "zero-width space"),
+        ("AgentRuntime", "\u{410}gentRuntime", "non-ASCII character \\u{410}"),
+        ("AgentRuntime", "AgentRuntime\u{200b}", "invisible character \\u{200b}"),
         ("AgentRuntime", "代理", "no matches for kind"),
         ("AgentRuntime", "Agent Run Time.", "no matches for kind"),
         ("kind:", "Kind:", "did you mean `kind`?"),
@@ -52,10 +52,10 @@ fn a_document_of_our_group_is_never_skipped_in_silence() {
         ("kind:", "type:", "missing kind"),
         ("apiVersion:", "apiversion:", "did you mean `apiVersion`?"),
         ("apiVersion:", "api_version:", "did you mean `apiVersion`?"),
-        ("apiVersion:", "\u{feff}apiVersion:", "byte order mark"),
+        ("apiVersion:", "\u{feff}apiVersion:", "invisible character \\u{feff}"),
         ("apiVersion:", "version:", "missing apiVersion"),
         ("labs.ai", "labs.io", "use `apiVersion: omnia.altairalabs.ai/v1alpha1`"),
-        ("omnia", "ｏｍｎｉａ", "full-width character"),
+        ("omnia", "ｏｍｎｉａ", "non-ASCII character \\u{ff4f}"),
         ("  runtime", "---\n  runtime", "each document must be one object"),
     ] {
         let found = shown(&format!("{MAP}---\n{}", AGENT.replace(right, wrong)));
@@ -82,7 +82,7 @@ fn files_of_other_tools_are_not_taken_for_manifests() {
 #[test]
 fn a_false_space_is_named_wherever_it_is() {
     let text = format!("{AGENT}  rollout:\n    steps:\n      - setWeight: 50 # half\n      - setWeight: 100\n");
-    for (space, name) in [("\u{a0}", "no-break space (U+00A0)"), ("\u{3000}", "full-width space (U+3000)")] {
+    for (space, name) in [("\u{a0}", "non-ASCII character \\u{a0}"), ("\u{3000}", "non-ASCII character \\u{3000}")] {
         let one_by_one = text.match_indices(' ').map(|(at, _)| format!("{}{space}{}", &text[..at], &text[at + 1..]));
         let at_line_ends = text.match_indices('\n').map(|(at, _)| format!("{}{space}{}", &text[..at], &text[at..]));
         let all = [text.replace(' ', space), text.replace("  ", &space.repeat(2))];
@@ -99,23 +99,23 @@ fn a_false_space_is_named_wherever_it_is() {
 #[test]
 fn the_position_is_that_of_the_character() {
     insta::assert_snapshot!(problems(&AGENT.replacen(": ", ":\u{a0}", 1)).replace('\u{a0}', "_"), @r"
-    agent.yaml:1:12: invalid YAML: unexpected no-break space (U+00A0)
+    agent.yaml:1:12: invalid YAML: unexpected non-ASCII character \u{a0}
       1 | apiVersion:_omnia.altairalabs.ai/v1alpha1
         |            ^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^
       hint: replace it with an ordinary space
     ");
     let json = load_with("a.json", "{\n\u{a0} \"kind\": \"x\"}".as_bytes(), &Rules::default());
-    assert!(render(&assemble([&json])).starts_with("a.json:2:1: invalid JSON: unexpected no-break space"));
+    assert!(render(&assemble([&json])).starts_with("a.json:2:1: invalid JSON: unexpected non-ASCII character \\u{a0}"));
     let settings = parse_strings("log:\n\u{a0}\u{a0}level: info\n").unwrap_err();
-    assert_eq!(settings[0].message, "the key contains a no-break space (U+00A0)");
+    assert_eq!(settings[0].message, "the key contains the non-ASCII character \\u{a0}");
 }
 
 #[test]
 fn a_look_alike_in_a_name_is_a_warning() {
     for (name, cause) in [
-        ("support\u{2011}pack", "typographic dash"),
-        ("\u{201c}support-pack\u{201d}", "typographic quote"),
-        ("support-pack\u{200e}", "text direction mark"),
+        ("support\u{2011}pack", "non-ASCII character \\u{2011}"),
+        ("\u{201c}support-pack\u{201d}", "non-ASCII character \\u{201c}"),
+        ("support-pack\u{200e}", "invisible character \\u{200e}"),
     ] {
         let found = desired(&AGENT.replace("support-pack", name));
         assert!(found.is_clean() && render(&found).contains(cause), "{}", render(&found));

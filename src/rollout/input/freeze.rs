@@ -216,7 +216,7 @@ mod tests {
         let [utf16, _] = crate::encoding::tests::utf16_files("reason: größer\r\n");
         assert_eq!(Freeze::parse(&utf16).unwrap().reason, "größer");
         let error = Freeze::parse("reason:\u{a0}away\n".as_bytes()).unwrap_err();
-        assert_eq!(error.to_string(), ".serin/freeze:1:8: unexpected no-break space (U+00A0)");
+        assert_eq!(error.to_string(), ".serin/freeze:1:8: unexpected non-ASCII character \\u{a0}");
     }
 
     #[test]

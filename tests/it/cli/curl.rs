@@ -105,7 +105,7 @@ fn a_command_is_read_as_people_paste_it() {
     assert!(last.starts_with("POST /ask?index=a&index=b ") && last.contains("the “Sale” page"), "{last}");
 
     let (code, notes, _) = init(&repository(&[]), &app, "curl HOST/ask \\\n -d ‘{“q”: “It’s late”}’", &[]);
-    assert!(code == 2 && notes.contains("typographic quote (U+2018) at line 2"), "{notes}");
+    assert!(code == 2 && notes.contains("non-ASCII character \\u{2018} at line 2"), "{notes}");
 }
 
 #[test]

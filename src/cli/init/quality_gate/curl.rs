@@ -369,10 +369,10 @@ mod tests {
             ("curl host", "no text for a message"),
             ("curl file:///s3cr3t", "URL"),
             ("curl host -d $'--b\\r\\nname=s3cr3t'", "-F NAME=VALUE"),
-            ("```sh\ncurl host \\\n -d ‘q=s3cr3t’\n```", "typographic quote (U+2018) at line 3"),
-            ("curl host -d '{“q”: “s3cr3t”}'", "typographic quote (U+201C) at line 1"),
-            ("curl host -d 'q=s3cr3t’", "typographic quote (U+2019)"),
-            ("curl host –d q=s3cr3t", "typographic dash"),
+            ("```sh\ncurl host \\\n -d ‘q=s3cr3t’\n```", "non-ASCII character \\u{2018} at line 3"),
+            ("curl host -d '{“q”: “s3cr3t”}'", "non-ASCII character \\u{201c} at line 1"),
+            ("curl host -d 'q=s3cr3t’", "non-ASCII character \\u{2019}"),
+            ("curl host –d q=s3cr3t", "non-ASCII character \\u{2013}"),
             ("wget s3cr3t", "starts with curl"),
         ] {
             let error = parse(command).err().unwrap();
