@@ -16,7 +16,7 @@ use std::time::Duration;
 use common::{Goal, Table, cpu, option};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Map, Value, json};
-use serin::cluster::simulated::managed_fields;
+use serin::api::field_ownership::field_set::managed_fields;
 use serin::object::{Apply, Kind, Object, ObjectKey, Part};
 use serin::rollout::facts::Fact;
 use serin::rollout::{AgentOrigin, RolloutState, World, Write, evaluate};

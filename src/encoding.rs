@@ -49,15 +49,15 @@ pub fn bytes_to_write(text: String, original: &[u8]) -> Vec<u8> {
     if decode(original).is_ok_and(|old| old == text) { original.to_vec() } else { text.into_bytes() }
 }
 
-#[cfg(test)]
-pub mod tests {
-    use super::*;
+/// For tests: `text` in UTF-16 with a byte order mark, in both byte orders.
+pub fn utf16_files(text: &str) -> [Vec<u8>; 2] {
+    let marked = format!("\u{feff}{text}");
+    [u16::to_le_bytes, u16::to_be_bytes].map(|bytes| marked.encode_utf16().flat_map(bytes).collect())
+}
 
-    /// `text` in UTF-16 with a byte order mark, in both byte orders.
-    pub fn utf16_files(text: &str) -> [Vec<u8>; 2] {
-        let marked = format!("\u{feff}{text}");
-        [u16::to_le_bytes, u16::to_be_bytes].map(|bytes| marked.encode_utf16().flat_map(bytes).collect())
-    }
+#[cfg(test)]
+mod tests {
+    use super::*;
 
     #[test]
     fn a_file_keeps_its_bytes_until_its_text_changes() {

@@ -223,6 +223,10 @@ pub mod object;
 pub mod packed;
 pub mod tls;
 pub mod http;
+pub mod forwarding;
+pub mod commit;
+pub mod defaults;
+pub mod measurement;
 
 pub mod git;
 pub mod api;

@@ -3,7 +3,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use hmac::{Hmac, KeyInit as _, Mac as _};
-use serin::web::hook::{HookSecret, has_proof, read_hook};
+use serin::git_host::hook::{HookSecret, has_proof, read_hook};
 use sha2::Sha256;
 
 const SECRET: &[u8] = b"hush-hush";

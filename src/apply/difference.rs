@@ -74,7 +74,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::cluster::simulated::managed_fields;
+    use crate::api::field_ownership::field_set::managed_fields;
     use crate::object::Part;
 
     fn deployment(replicas: Option<u32>, config: Value) -> Object {

@@ -213,8 +213,8 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::api::field_ownership::field_set::managed_fields;
     use crate::apply::add_hash;
-    use crate::cluster::simulated::managed_fields;
     use crate::object::{Apply, Expect};
 
     fn object(value: Value) -> Arc<Object> {

@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use serde_json::json;
 
+use crate::api::field_ownership::field_set::managed_fields;
 use crate::api::names::{SOURCE_LABEL, TRACKING_ANNOTATION};
 use crate::apply::ownership::{SourceView, SourceViews};
 use crate::apply::plan::plan_sync;
 use crate::apply::{Prune, SyncPlan};
-use crate::cluster::simulated::managed_fields;
 use crate::ids::{SourceName, Uid};
 use crate::manifest::Rules;
 use crate::object::{Expect, FieldManager, Kind, Object, ObjectKey, Part};

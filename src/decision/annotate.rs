@@ -9,7 +9,8 @@ use crate::text::{counted, shorten};
 
 use super::by_hand::{ManualEdit, ManualOutcome, Progress};
 use super::edit::{Blocked, find_object};
-use super::{Decision, MetricSummary, Outcome};
+use super::{Decision, Outcome};
+use crate::measurement::summary::MetricSummary;
 
 /// The commit message has all details.
 const MAX_CHARS: usize = 400;

@@ -2,12 +2,13 @@
 
 use crate::api::PromptPackRef;
 use crate::api::Version;
-use crate::git::CommitMessage;
+use crate::commit::message::CommitMessage;
 use crate::ids::{AgentKey, ClusterName};
 use crate::text::without_ci_directives;
 
 use super::by_hand::{ManualEdit, ManualOutcome, Progress};
-use super::{AnalysisPlace, Decision, MetricSummary, Outcome};
+use super::{Decision, Outcome};
+use crate::measurement::summary::{AnalysisPlace, MetricSummary};
 
 /// The commit message of `decision`.
 pub fn commit_message(decision: &Decision, cluster: &ClusterName) -> String {

@@ -2,6 +2,7 @@
 //!
 //! The name follows from the decision, so Serin finds the request again after a restart.
 
+use crate::commit::RequestText;
 use crate::ids::{AgentKey, BranchName, ClusterName, CommitSha, RolloutId};
 use crate::object::short_hash;
 use crate::text::{code_block, inert};
@@ -21,15 +22,6 @@ pub const ADVICE_IN_DOUBT: &str = "The version has failed and stays rejected. Re
 /// The same for an agent in place.
 pub const ADVICE_IN_PLACE: &str = "This release has failed, and your workload keeps it until you deploy a \
     revert or a fix. Review this revert and any warning below. Then merge it, and deploy it.";
-
-/// The title and the description of a pull request, or the subject and the body of its commit.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct RequestText {
-    /// One line.
-    pub title: String,
-    /// The rest.
-    pub body: String,
-}
 
 /// Identifies a decision among those of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

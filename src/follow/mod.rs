@@ -7,11 +7,9 @@
 //! | `assess` | whether the version is stable, on trial or reverted, and what to record |
 //! | `delivery` | how far the tool has come with each commit, and what stops it |
 //! | `replaced` | which earlier releases that version builds on |
-//! | `revert_scope` | how far its revert goes back, and whether the tests justify that |
 
 pub mod assess;
 pub mod delivery;
 pub mod identity;
 mod replaced;
-pub mod revert_scope;
 pub mod tool_report;

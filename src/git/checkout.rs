@@ -18,10 +18,9 @@ use super::last_change::ChangeLog;
 use super::listing::LastListing;
 use super::objects::{self, ReadFailure, sha};
 use super::working_tree::{self, WorkingTree};
-use super::{
-    CommitInfo, FileVersions, LastChange, Publication, PublishOutcome, Repository, RepositoryError, Snapshot, commit,
-};
+use super::{FileVersions, LastChange, Publication, PublishOutcome, Repository, RepositoryError, Snapshot, commit};
 use crate::chain::Chain;
+use crate::commit::CommitInfo;
 use crate::ids::{BlobId, BranchName, CommitSha, TreePath};
 
 /// A clone or a directory: its working tree, or one commit.

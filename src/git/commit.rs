@@ -10,7 +10,8 @@ use jiff::Timestamp;
 
 use super::objects::{ReadFailure, read_commit, read_tree};
 use super::signature::Signer;
-use super::{CommitInfo, NewCommit, objects};
+use super::{NewCommit, objects};
+use crate::commit::CommitInfo;
 use crate::ids::CommitSha;
 
 /// Creates the commits on top of `parent`, and returns their ids. `None`: the first commit has no

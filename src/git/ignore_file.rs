@@ -101,7 +101,7 @@ fn directory_and_name(path: &TreePath) -> (&str, &str) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::encoding::tests::utf16_files;
+    use crate::encoding::utf16_files;
 
     #[test]
     fn patterns_apply_to_the_directory_of_their_file() {

@@ -8,7 +8,8 @@ use parking_lot::Mutex;
 
 use super::difference::{MAX_DEPTH, differences, path_of};
 use super::objects::{ReadFailure, directory_at, entry_at, read_tree, resolve_link};
-use super::{SkippedEntry, Snapshot, has_ending};
+use super::{Snapshot, has_ending};
+use crate::commit::SkippedEntry;
 use crate::ids::{BlobId, CommitSha, TreePath};
 
 /// A tree can name the same subtree many times: a commit of ten kilobytes can have more files than

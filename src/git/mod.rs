@@ -24,7 +24,6 @@ mod last_change;
 mod listing;
 mod local;
 mod merge;
-mod message;
 pub mod mirror;
 mod objects;
 mod proposal;
@@ -43,11 +42,9 @@ pub use commit::trailer_of;
 pub use error::RepositoryError;
 pub use ignore_file::IgnoreFiles;
 pub use merge::merge_file;
-pub use message::CommitMessage;
-pub use message::with_prefix;
 pub use proposal::TokenIssuer;
 pub use proposal::{Proposal, ProposedCommit};
-pub use revision::{Revision, SkippedEntry, Snapshot};
+pub use revision::{Revision, Snapshot};
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -56,6 +53,7 @@ use async_trait::async_trait;
 use futures::stream::BoxStream;
 use jiff::Timestamp;
 
+use crate::commit::CommitInfo;
 use crate::ids::{BlobId, BranchName, CommitSha, TreePath};
 
 /// The author and committer of a commit.
@@ -65,19 +63,6 @@ pub struct Author {
     pub name: String,
     /// E-mail address.
     pub email: String,
-}
-
-/// A commit as `git log --oneline` shows it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct CommitInfo {
-    /// Its id.
-    pub commit: CommitSha,
-    /// The first line of its message.
-    pub subject: String,
-    /// The name of its author.
-    pub author: String,
-    /// The time of the commit.
-    pub at: Timestamp,
 }
 
 /// A commit to create.

@@ -5,6 +5,7 @@ use std::fmt;
 
 use imbl::OrdMap;
 
+use crate::commit::SkippedEntry;
 use crate::ids::{BlobId, BranchName, CommitSha, TreePath};
 
 /// The revision that a source follows.
@@ -48,21 +49,4 @@ pub struct Snapshot {
     pub files: OrdMap<TreePath, BlobId>,
     /// Entries that Serin does not read.
     pub skipped: BTreeMap<TreePath, SkippedEntry>,
-}
-
-/// An entry of a tree that is neither a directory nor a readable file. Symbolic links are not
-/// followed: a target outside of the repository is not under version control, and a target inside
-/// is read at its own path.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum SkippedEntry {
-    /// A symbolic link to a file of the repository.
-    Symlink,
-    /// A symbolic link to a directory of the repository.
-    DirectorySymlink,
-    /// A symbolic link to a missing file, or to a path outside of the repository.
-    BrokenSymlink,
-    /// A commit of another repository.
-    Submodule,
-    /// A file or directory whose name is not UTF-8. Its path has replacement characters.
-    NonUtf8Name,
 }

@@ -11,11 +11,11 @@ use std::path::{Path, PathBuf};
 
 use git2::{ErrorCode, Repository};
 
-use super::SkippedEntry;
 use super::difference::MAX_DEPTH;
 use super::format::{has_unknown_format, in_known_format};
 use super::ignored_paths::IgnoredPaths;
 use super::objects::resolve_link;
+use crate::commit::SkippedEntry;
 use crate::ids::TreePath;
 
 /// The files of a working tree.

@@ -13,9 +13,10 @@ use serde_json::json;
 use super::api::{Api, escaped};
 use super::github::read_request;
 use super::{
-    CommitStatus, GitHost, HostError, HostProgram, HostSettings, MergeMethod, MergeObstacle, PullRequest, RequestText,
+    CommitStatus, GitHost, HostError, HostProgram, HostSettings, MergeMethod, MergeObstacle, PullRequest,
     owner_and_name,
 };
+use crate::commit::RequestText;
 use crate::ids::{BranchName, CommitSha};
 
 pub static GITEA: HostProgram = HostProgram {

@@ -9,8 +9,9 @@ use serde_json::{Value, json};
 use super::api::{self, Api, escaped, unexpected};
 use super::{
     CommitState, CommitStatus, GitHost, HostError, HostProgram, HostSettings, MergeMethod, MergeObstacle, PullRequest,
-    RequestState, RequestText, owner_and_name,
+    RequestState, owner_and_name,
 };
+use crate::commit::RequestText;
 use crate::ids::{BranchName, CommitSha};
 
 pub static GITHUB: HostProgram =

@@ -14,8 +14,9 @@ use serde_json::{Value, json};
 use super::api::{self, Api, escaped, unexpected};
 use super::{
     CommitState, CommitStatus, GitHost, HostError, HostFault, HostProgram, HostSettings, MergeMethod, MergeObstacle,
-    PullRequest, RequestState, RequestText,
+    PullRequest, RequestState,
 };
+use crate::commit::RequestText;
 use crate::ids::{BranchName, CommitSha};
 
 pub static GITLAB: HostProgram = HostProgram {

@@ -16,6 +16,9 @@ mod gitea;
 mod github;
 mod github_app;
 mod gitlab;
+pub mod hook;
+#[cfg(test)]
+mod hook_tests;
 pub mod simulated;
 pub mod status;
 
@@ -27,13 +30,13 @@ use std::time::Duration;
 use async_trait::async_trait;
 use url::Url;
 
+use crate::commit::RequestText;
 use crate::git::{Access, RepoAddress, TokenIssuer};
 use crate::ids::{BranchName, CommitSha};
 
 use api::{Api, Login};
 use github_app::AppTokens;
 
-pub use crate::decision::request::RequestText;
 pub use status::{CommitState, CommitStatus};
 
 pub use gitea::GITEA;

@@ -8,10 +8,9 @@ use jiff::Timestamp;
 use parking_lot::Mutex;
 
 use super::api::last_line;
-use super::{
-    CommitStatus, GitHost, HostError, HostFault, MergeMethod, MergeObstacle, PullRequest, RequestState, RequestText,
-};
+use super::{CommitStatus, GitHost, HostError, HostFault, MergeMethod, MergeObstacle, PullRequest, RequestState};
 use crate::clock::Clock;
+use crate::commit::RequestText;
 use crate::git::simulated::SimulatedRepository;
 use crate::ids::{BranchName, CommitSha};
 
@@ -74,12 +73,10 @@ impl SimulatedHost {
     }
 
     /// From now on, the first question about a merge into a new tip gets no answer.
-    #[cfg(test)]
     pub fn check_in_background(&self) {
         self.state.lock().checked = Some(BTreeSet::new());
     }
 
-    #[cfg(test)]
     pub fn refuse_statuses(&self, refusals: StatusRefusals) {
         self.state.lock().status_refusals = Some(refusals);
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use imbl::OrdSet;
 
 use super::syntax::CheckRule;
-use crate::git::SkippedEntry;
+use crate::commit::SkippedEntry;
 use crate::ids::TreePath;
 use crate::object::{Object, ObjectKey};
 use crate::packed::PackedObject;

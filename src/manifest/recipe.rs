@@ -11,7 +11,6 @@ pub enum Recipe {
 
 /// A program that builds a source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum BuildTool {
     /// `kustomize build`.

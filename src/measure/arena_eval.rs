@@ -18,7 +18,7 @@ use super::{Explanations, Observation, SessionApi, parse_value};
 use crate::api::analysis::provider_text::parse_url;
 use crate::api::analysis::verdict::Samples;
 use crate::ids::MetricValue;
-use crate::rollout::input::measurement::{MeasuredDetails, MeasuredValue, ScoredSession};
+use crate::measurement::request::{MeasuredDetails, MeasuredValue, ScoredSession};
 use crate::text::{counted, one_line, without_controls};
 use crate::workload::AgentSide;
 

@@ -14,8 +14,8 @@ use super::client::{HttpClient, read};
 use super::port_forward::{ForwardedPort, LastFault, OPEN_TIMEOUT};
 use crate::api::names::{METRICS_PATH_ANNOTATION, METRICS_PORT_ANNOTATION, STANDALONE_LABEL};
 use crate::ids::MetricValue;
+use crate::measurement::request::MeasuredValue;
 use crate::object::Object;
-use crate::rollout::MeasuredValue;
 
 /// The metric of a facade: its open connections.
 const METRIC: &str = "omnia_agent_connections_active";

@@ -33,16 +33,16 @@ mod web;
 
 use std::sync::Arc;
 
+use crate::forwarding::PortForwarder;
 use async_trait::async_trait;
 use client::HttpClient;
 use jiff::Timestamp;
-use port_forward::PortForwarder;
 
 use crate::api::analysis::MetricQuery;
 use crate::ids::MetricValue;
 use crate::measure::no_value::NoValue;
 use crate::measure::source::{MeasurementAttempt, into_attempt};
-use crate::rollout::input::measurement::{MeasuredDetails, MeasuredQuantity, MeasuredValue, MeasurementRequest};
+use crate::measurement::request::{MeasuredDetails, MeasuredQuantity, MeasuredValue, MeasurementRequest};
 use crate::text::{one_line, shorten};
 
 pub use access::MeasurementAccess;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::rollout::state::measurement_error::MeasurementError;
+use crate::measurement::error::MeasurementError;
 
 /// A measurement without a value.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

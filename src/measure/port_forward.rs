@@ -10,8 +10,6 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
-use futures::future::BoxFuture;
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use reqwest::header::{ACCEPT, CONTENT_TYPE, HOST, HeaderValue, LOCATION, USER_AGENT};
@@ -23,10 +21,11 @@ use url::Position;
 
 use super::access::pod_address;
 use crate::api::names::{PORT_ANNOTATION, WORKLOAD_LABEL};
+use crate::api::pods::owns_pod;
 use crate::api::workload::agent_of_pod;
+use crate::forwarding::{PodConnection, PortForwarder};
 use crate::http::{AGENT, check_redirect};
 use crate::object::{Object, ObjectKey, items};
-use crate::rollout::input::app::owns_pod;
 
 /// How long the API server and the kubelet may take to accept a connection.
 pub(super) const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -35,19 +34,6 @@ pub(super) const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
 const ERROR_WAIT: Duration = Duration::from_millis(20);
 
 const BUFFER_BYTES: usize = 64 * 1024;
-
-/// Opens connections to pods.
-#[async_trait]
-pub trait PortForwarder: Send + Sync {
-    async fn forward(&self, pod: &ObjectKey, port: u16) -> Result<PodConnection, String>;
-}
-
-pub struct PodConnection {
-    pub data: DuplexStream,
-    /// Completes with the error of the pod's side, or with `None` if the connection to the API
-    /// server breaks. Dropping it ends the forwarding.
-    pub error: BoxFuture<'static, Option<String>>,
-}
 
 /// A port of a pod that Serin may reach through the API server.
 #[derive(Clone)]

@@ -12,7 +12,7 @@ use crate::api::analysis::provider_text::parse_url;
 use crate::api::analysis::several_series::SeveralSeries;
 use crate::api::analysis::verdict::Samples;
 use crate::ids::MetricValue;
-use crate::rollout::input::measurement::{MeasuredDetails, MeasuredValue};
+use crate::measurement::request::{MeasuredDetails, MeasuredValue};
 
 /// The default of web metrics.
 const TIMEOUT: Duration = Duration::from_secs(30);

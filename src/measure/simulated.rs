@@ -18,7 +18,7 @@ use crate::measure::conversation::{
 };
 use crate::measure::source::{MeasurementAttempt, MetricSource, into_attempt};
 use crate::measure::{FailedAnswers, MeasurementAccess, Observation, Places};
-use crate::rollout::input::measurement::{
+use crate::measurement::request::{
     ConversationPurpose, MeasuredDetails, MeasuredQuantity, MeasuredValue, MeasurementRequest, StableReply,
 };
 use crate::workload::AgentSide;

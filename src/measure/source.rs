@@ -4,7 +4,7 @@ use async_trait::async_trait;
 
 use super::no_value::NoValue;
 use super::{MeasurementAccess, Observation};
-use crate::rollout::input::measurement::{MeasuredDetails, MeasuredValue, MeasurementRequest};
+use crate::measurement::request::{MeasuredDetails, MeasuredValue, MeasurementRequest};
 
 /// The value of a measurement or why there is none, and what is behind either.
 pub type MeasurementAttempt = (Result<MeasuredValue, String>, MeasuredDetails);

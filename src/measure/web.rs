@@ -13,7 +13,7 @@ use crate::api::analysis::provider_text::parse_url;
 use crate::api::analysis::verdict::Samples;
 use crate::http::header_value;
 use crate::ids::MetricValue;
-use crate::rollout::input::measurement::{MeasuredDetails, MeasuredValue};
+use crate::measurement::request::{MeasuredDetails, MeasuredValue};
 
 const NO_SCORES: &str = "no scores found; if this lasts, check the name of the score, \
     and that the app marks its traces with the version";

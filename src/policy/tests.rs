@@ -247,7 +247,7 @@ fn desired(text: &str) -> Desired {
 #[test]
 fn policies_can_be_utf16() {
     let file = |contents: &[u8]| PolicyFile::new(TreePath::new("p.yaml"), contents);
-    assert_eq!(file(&crate::encoding::tests::utf16_files("kind: ä")[0]), file("kind: ä".as_bytes()));
+    assert_eq!(file(&crate::encoding::utf16_files("kind: ä")[0]), file("kind: ä".as_bytes()));
 }
 
 #[test]

@@ -75,7 +75,6 @@ impl Builder {
     }
 
     /// How many builds are kept.
-    #[cfg(test)]
     pub fn kept(&self) -> usize {
         self.0.lock().builds.len()
     }

@@ -8,17 +8,18 @@ use serde::{Deserialize, Serialize};
 
 use crate::api::analysis::several_series::SeveralSeries;
 use crate::api::duration::render_duration;
-use crate::decision::{AnalysisPlace, RollbackReason};
+use crate::decision::RollbackReason;
 use crate::ids::{AgentKey, CommitSha, RolloutId, Weight};
+use crate::measurement::confirmation::Confirmation;
+use crate::measurement::pairwise::{ComparedCase, PairwiseResult};
+use crate::measurement::records::MetricRecord;
+use crate::measurement::summary::AnalysisPlace;
+use crate::measurement::transcript::{TranscriptUsage, keep_within_limit};
 use crate::report::{FormatVersion, RolloutStart, StepState, StepView};
 use crate::rollout::facts::Fact;
 use crate::rollout::state::candidates::CandidateVersion;
-use crate::rollout::state::confirmation::Confirmation;
-use crate::rollout::state::measurements::MetricRecord;
-use crate::rollout::state::pairwise::{ComparedCase, PairwiseResult};
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::side_records::MetricRecords;
-use crate::rollout::state::transcript::{TranscriptUsage, keep_within_limit};
 use crate::rollout::status::report::RolloutReport;
 use crate::text::inert;
 

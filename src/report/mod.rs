@@ -18,7 +18,6 @@ pub mod abort_notes;
 pub mod applied;
 pub mod change;
 mod cluster;
-pub mod commit_page;
 pub mod commit_result;
 pub mod release_result;
 mod health;

@@ -8,10 +8,11 @@ use serde::Serialize;
 
 use super::status::AgentCondition;
 use crate::api::names::TRACK_LABEL;
+use crate::api::pods::{is_unready, why_failing};
 use crate::api::workload::agent_of_pod;
 use crate::object::{Kind, Object};
 use crate::rollout::Deployment;
-use crate::rollout::input::pod::{Pod, is_unready, why_failing};
+use crate::rollout::input::pod::Pod;
 use crate::rollout::state::release_check::ReadyPods;
 use crate::rollout::state::stability::with_restarts;
 use crate::workload::AgentSide;

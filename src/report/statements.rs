@@ -3,7 +3,8 @@
 //! This file searches Serin's own messages, but only for their layout. It decides nothing.
 
 use crate::api::conditions::Reason;
-use crate::decision::{MetricSummary, RollbackReason};
+use crate::decision::RollbackReason;
+use crate::measurement::summary::MetricSummary;
 use crate::report::status::AgentStatus;
 use crate::rollout::state::RolloutResult;
 use crate::rollout::status::report::RolloutReport;

@@ -5,9 +5,9 @@ use jiff::SignedDuration;
 use crate::api::{Step, SuccessCondition};
 use crate::decision::RollbackReason;
 use crate::ids::{RolloutId, Uid, Weight};
+use crate::measurement::records::TakenMeasurement;
 use crate::object::{EventRecord, EventType, ObjectKey};
 use crate::rollout::state::StepPosition;
-use crate::rollout::state::measurements::TakenMeasurement;
 use crate::rollout::state::recorded::RolloutState;
 
 /// Something that happened to a rollout. The engine reports each fact once.

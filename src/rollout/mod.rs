@@ -48,8 +48,6 @@ pub use input::git::{
     AgentOrigin, CandidateRemoval, DecisionProgress, EditStage, GitView, ManifestStatus, MovedBase, OverlayView,
     PendingEdit, Veto,
 };
-pub use input::measurement::MeasurementRequest;
-pub use input::measurement::{MeasuredValue, Measurement};
 pub use input::routes::{hides_candidate, reaching_users};
 pub use input::world::World;
 pub use input::world::{SigningKeysResult, WriteRefusal};

@@ -574,7 +574,7 @@ fn a_settings_file_can_be_utf16() {
     let directory = directory(&[]);
     let file = directory.path().join("serin.yaml");
     let text = "clusterName: prod\r\nsources: [{ name: a, repo: \"https://h/x\" }]\r\n";
-    std::fs::write(&file, &crate::encoding::tests::utf16_files(text)[1]).unwrap();
+    std::fs::write(&file, &crate::encoding::utf16_files(text)[1]).unwrap();
     let loaded = resolve::load(file.to_str(), GivenSettings::default(), &environment(), SettingsUse::Daemon).unwrap();
     assert_eq!(loaded.settings.cluster_name.as_str(), "prod");
 }

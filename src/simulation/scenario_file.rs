@@ -30,6 +30,7 @@ pub struct Scenario {
     pub path: Option<String>,
     /// The program that builds `manifests`, as in the settings of a source.
     #[serde(default)]
+    #[cfg_attr(test, schemars(with = "Option<String>", extend("enum" = ["kustomize", null])))]
     pub build: Option<BuildTool>,
     /// The agent that the scenario is about, as `namespace/name`.
     #[cfg_attr(test, schemars(with = "String", regex(pattern = "^[^/]+/.+$")))]

@@ -1,6 +1,6 @@
 //! The commit messages of the status branch.
 
-use crate::git::CommitMessage;
+use crate::commit::message::CommitMessage;
 use crate::ids::{AgentKey, ClusterName};
 
 /// Keeps pipelines that run on all branches from running for each change of a status.

@@ -434,3 +434,11 @@ fn an_edit_of_some_files_leaves_the_others() {
     assert_eq!(edits.keys().cloned().collect::<Vec<_>>(), [TreePath::new(DASHBOARD), path("gone")]);
     assert_eq!(edits[&path("gone")], None);
 }
+
+#[test]
+fn an_earlier_release_without_a_verdict_is_pending() {
+    let text =
+        "{version: 1, agent: {namespace: shop, name: bot}, phase: idle, details: {release: {id: a, message: b}}}";
+    let status: AgentStatus = read_document(text.as_bytes()).unwrap();
+    assert_eq!(status.verdict().unwrap().state, crate::rollout::status::verdict::VerdictState::Pending);
+}

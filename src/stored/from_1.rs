@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 
 use super::{FormatError, typed};
 use crate::api::{Evidence, GatewayRouting, IstioRouting};
+use crate::measurement::cases::{StableResult, TestedCases};
 use crate::object::Object;
-use crate::rollout::state::cases::{StableResult, TestedCases};
 use crate::rollout::state::left_revert::LeftRevert;
 use crate::rollout::state::recorded::RolloutState;
 

@@ -1,10 +1,9 @@
 use serde_json::json;
 
 use super::*;
+use crate::measurement::pairwise::PairwiseResult;
 use crate::object::{Kind, ObjectKey};
-use crate::report::AgentStatus;
-use crate::rollout::state::pairwise::PairwiseResult;
-use crate::rollout::status::verdict::VerdictState;
+use crate::rollout::state::StableVersion;
 
 const AT: &str = "2026-01-01T00:00:00Z";
 
@@ -43,7 +42,7 @@ fn no_invalid_part_of_a_state_becomes_a_default() {
 fn a_newer_format_is_refused() {
     let newer = FORMAT_VERSION + 1;
     assert_eq!(read(&json!({"formatVersion": newer})), Err(FormatError::Newer(newer)));
-    assert_eq!(read_document::<AgentStatus>(format!("version: {newer}").as_bytes()), Err(FormatError::Newer(newer)));
+    assert_eq!(read_document::<StableVersion>(format!("version: {newer}").as_bytes()), Err(FormatError::Newer(newer)));
     for version in [json!(0), json!("2"), json!(-1)] {
         assert!(matches!(read(&json!({"formatVersion": version})), Err(FormatError::Invalid(_))), "{version}");
     }
@@ -97,12 +96,4 @@ fn each_pairwise_result_is_decoded_from_its_score() {
             assert!(result.cases[0].is_lost());
         }
     }
-}
-
-#[test]
-fn a_release_without_a_verdict_is_pending() {
-    let text =
-        "{version: 1, agent: {namespace: shop, name: bot}, phase: idle, details: {release: {id: a, message: b}}}";
-    let status: AgentStatus = read_document(text.as_bytes()).unwrap();
-    assert_eq!(status.verdict().unwrap().state, VerdictState::Pending);
 }

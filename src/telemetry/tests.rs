@@ -179,30 +179,6 @@ fn events_update_the_metrics_of_serin() {
     "#);
 }
 
-/// Metrics with a series in each family.
-fn all_series() -> Metrics {
-    let (metrics, agent, source, took) = (Metrics::new(), &agent("support"), &SourceName::new("prod"), Duration::ZERO);
-    report_rollouts(agent, &metrics);
-    metrics.rollout.analysis_completed(agent, "answers", "pass");
-    metrics.progress.set(agent, Some(StepPosition::new(0, 2)), Some(Awaited::Person));
-    let value = MetricValue::new(1.0).unwrap();
-    metrics.analysis.measured(agent, "answers", "score", value, value);
-    metrics.analysis.failed(agent, "score");
-    metrics.sync.fetched(source, "changed", took);
-    metrics.sync.set_last_success(source, 1);
-    metrics.sync.hook_received(Some(source), HookResult::Ping);
-    metrics.sync.set_objects(source, "valid", 1);
-    metrics.sync.wrote(source, SyncVerb::Create, "ok");
-    metrics.sync.published(source, "published");
-    metrics.sync.pass_ended("agent", "ok", took);
-    metrics.sync.cluster_request("patch", &Kind::DEPLOYMENT, "ok");
-    metrics.problems.set_of_agent(agent, Some("PodsUnhealthy"));
-    metrics.problems.set_suspended(agent, true);
-    metrics.problems.set_of_source(source, 1);
-    metrics.problems.notified("chat", "delivered");
-    metrics
-}
-
 #[derive(Clone, Default)]
 struct Buffer(Arc<Mutex<Vec<u8>>>);
 

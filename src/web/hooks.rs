@@ -18,10 +18,10 @@ use tokio::sync::Semaphore;
 
 use crate::clock::Clock;
 use crate::git::Revision;
+use crate::git_host::hook::{HookAction, HookSecret, decide, has_proof, read_hook};
 use crate::ids::{CommitSha, SourceName};
 use crate::settings::WebhookSecret;
 use crate::telemetry::{HookResult, Metrics, event};
-use crate::web::hook::{HookAction, HookSecret, decide, has_proof, read_hook};
 use crate::web::secret::{SecretRead, SecretReader};
 
 /// The maximum size of a body. A push of a thousand commits has a tenth of it.

@@ -2,9 +2,6 @@
 //! (`/hooks/<source>`). Webhooks can have an address of their own.
 
 mod health;
-pub mod hook;
-#[cfg(test)]
-mod hook_tests;
 mod hooks;
 #[cfg(test)]
 mod hooks_tests;

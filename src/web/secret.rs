@@ -7,8 +7,8 @@ use std::path::Path;
 use jiff::{SignedDuration, Timestamp};
 use parking_lot::Mutex;
 
+use crate::git_host::hook::HookSecret;
 use crate::settings::WebhookSecret;
-use crate::web::hook::HookSecret;
 
 /// How long a read counts. Limits how often deliveries can make Serin read the file.
 const CACHE_TIME: SignedDuration = SignedDuration::from_secs(1);

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use crate::api::analysis::provider_text::parse_url;
+use crate::api::pods::owns_pod;
 use crate::api::workload::{
     STABLE_SUFFIX, Workload, followed_deployment, pod_source, referenced_kind, service_hosts, service_name,
 };
@@ -14,7 +15,6 @@ use crate::cluster::api_server::{AccessRight, ApiServer};
 use crate::measure::conversation::AgentServer;
 use crate::measure::port_forward::ForwardedPort;
 use crate::object::{Kind, Object, ObjectKey, items};
-use crate::rollout::input::app::owns_pod;
 
 /// Verbs and resources. A WebSocket needs `get`, and on newer API servers `create` too.
 pub const FORWARDING_RIGHTS: [(&str, &str); 3] =

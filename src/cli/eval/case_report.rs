@@ -7,10 +7,10 @@ use crate::api::analysis::confirm::{CaseFinding, CaseTries};
 use crate::api::analysis::conversation::{TestCase, ToolCall};
 use crate::api::analysis::pairwise::PairOutcome;
 use crate::measure::conversation::{CUT_OFF, CaseAttempt, CaseResult, JudgedPair};
-use crate::rollout::state::cases::QuotedAnswers;
-use crate::rollout::state::confirmation::ConfirmedCase;
-use crate::rollout::state::excerpt::quote;
-use crate::rollout::state::transcript::{CaseTranscript, TranscriptReply, VersionTranscript};
+use crate::measurement::cases::QuotedAnswers;
+use crate::measurement::confirmation::ConfirmedCase;
+use crate::measurement::excerpt::quote;
+use crate::measurement::transcript::{CaseTranscript, TranscriptReply, VersionTranscript};
 use crate::text::{render_columns, without_controls};
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]

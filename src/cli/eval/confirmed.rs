@@ -22,7 +22,7 @@ use crate::measure::conversation::{
 };
 use crate::measure::source::into_attempt;
 use crate::measure::{FailedAnswers, FinishedConversations, Observation, Places};
-use crate::rollout::input::measurement::{Measurement, MeasurementTarget};
+use crate::measurement::request::{Measurement, MeasurementTarget};
 
 /// How many seconds an agent that has crashed gets to listen again.
 const RESTART_SECONDS: u32 = 20;

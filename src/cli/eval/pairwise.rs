@@ -6,7 +6,7 @@ use crate::api::Standing;
 use crate::ids::MetricValue;
 use crate::measure::FailedAnswers;
 use crate::measure::conversation::{JudgedPair, MissingEvidence, PairwiseTask, sum_up_pairs};
-use crate::rollout::state::pairwise::{ComparedCase, PairwiseResult};
+use crate::measurement::pairwise::{ComparedCase, PairwiseResult};
 use crate::text::render_columns;
 
 #[derive(Serialize)]

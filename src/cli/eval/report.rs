@@ -20,10 +20,10 @@ use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::{print_note, print_result, to_json, to_junit};
 use crate::ids::MetricValue;
 use crate::measure::conversation::without_shared_errors;
-use crate::rollout::input::measurement::Measurement;
+use crate::measurement::confirmation::Confirmation;
+use crate::measurement::request::Measurement;
+use crate::measurement::response_changes::ResponseChanges;
 use crate::rollout::rules::judging::{MetricConclusion, conclude};
-use crate::rollout::state::confirmation::Confirmation;
-use crate::rollout::state::response_changes::ResponseChanges;
 use crate::text::{counted, inert, render_columns, without_controls};
 use crate::ui::page::{CaseList, ChangeTables, MetricVerdict, ReportPage, ReportVerdict};
 

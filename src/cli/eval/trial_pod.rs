@@ -8,6 +8,7 @@ use tokio::time::{Instant, sleep};
 use super::trial_plan::{LIFETIME, TrialPlan, without_scheduling_gate};
 use crate::api::inherited::with_app_metadata;
 use crate::api::names::EVAL_LABEL;
+use crate::api::pods::{created, has_broken_container, has_ended, is_unready, unready_containers, why_failing};
 use crate::api::workload::main_container;
 use crate::cli::common::app_pod::AppPod;
 use crate::cli::common::connect::cluster_failure;
@@ -17,9 +18,6 @@ use crate::clock::{Clock as _, SystemClock};
 use crate::cluster::api_server::ApiServer;
 use crate::cluster::{Cluster as _, ClusterError, ClusterReader as _};
 use crate::object::{Kind, Object};
-use crate::rollout::input::pod::{
-    created, has_broken_container, has_ended, is_unready, unready_containers, why_failing,
-};
 use crate::text::one_line;
 
 const POLL: Duration = Duration::from_millis(500);

@@ -15,14 +15,11 @@ use crate::cli::common::live_objects::LiveObjects;
 use crate::cli::exit::Failure;
 use crate::cli::preview::source::{KnownAgents, PreviewedSource};
 use crate::clock::{Clock, SystemClock};
-use crate::decision::possible_outcomes;
 use crate::git::simulated::SimulatedRepository;
 use crate::git::{Repository, Revision};
 use crate::ids::{BranchName, TreePath};
 use crate::object::{FieldManager, Kind, Object, ObjectKey, Part};
 use crate::reconcile::sources::LoadedCommit;
-use crate::reconcile::sync::cluster_manifest;
-use crate::report::AgentCondition;
 use crate::report::view::agent_views;
 use crate::settings::{Environment, GivenSettings, SourceOptions};
 
@@ -53,7 +50,7 @@ impl LiveManifests {
         let owner = owner.unwrap_or(options.name.as_str()).to_owned();
         let LiveObjects { objects: live, notes } = live;
         let applied = live.iter().filter(|object| tracked_by(object) == Some(owner.as_str()));
-        let files = applied.map(|object| (path_of(&object.key(), options), Some(manifest_of(object, loaded, &live))));
+        let files = applied.map(|object| (path_of(&object.key(), options), Some(manifest_of(object))));
 
         let branch = BranchName::new("live");
         let repository = SimulatedRepository::new("the cluster", Revision::Branch(branch.clone()));
@@ -78,7 +75,7 @@ fn path_of(key: &ObjectKey, options: &SourceOptions) -> TreePath {
 }
 
 /// The manifest in git that Serin has applied.
-fn manifest_of(live: &Object, loaded: &LoadedCommit, all_live: &[Arc<Object>]) -> Vec<u8> {
+fn manifest_of(live: &Object) -> Vec<u8> {
     let mut applied = owned_fields(live, FieldManager::Sync, Part::Main);
     if let Some(edit) = Edit::of(live) {
         edit.version.write(&mut applied, &FIELDS);

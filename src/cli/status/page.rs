@@ -6,16 +6,16 @@ use jiff::Timestamp;
 
 use super::lead::lead;
 use super::list::with_old_pods_warning;
+use crate::measurement::cases::QuotedAnswers;
+use crate::measurement::pairwise::PairwiseResult;
+use crate::measurement::records::{MetricRecord, TakenMeasurement};
 use crate::report::history::MetricHistory;
 use crate::report::statements::statement_lines;
 use crate::report::times::{absolute, moment, span};
 use crate::report::view::AgentView;
 use crate::report::{DecisionView, PodCounts, RolloutOutcome, StepState, StepView};
 use crate::rollout::PhaseName;
-use crate::rollout::state::cases::QuotedAnswers;
 use crate::rollout::state::followed::DeployRecord;
-use crate::rollout::state::measurements::{MetricRecord, TakenMeasurement};
-use crate::rollout::state::pairwise::PairwiseResult;
 use crate::text::{counted, one_line, render_columns, without_controls};
 use crate::workload::AgentSide;
 

@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 
 use super::page::render_line;
 use super::*;
+use crate::commit::CommitInfo;
 use crate::decision::RollbackReason;
-use crate::git::CommitInfo;
 use crate::ids::{AgentKey, CommitSha, Digest, RolloutId, Weight};
 use crate::object::Object;
 use crate::report::history::RolloutHistory;

@@ -1,7 +1,6 @@
 //! The manifests of a source at any commit of a clone, and what a commit has changed in them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 use std::sync::Arc;
 
 use crate::api::names::APPLIED_BY_ANNOTATION;
@@ -154,19 +153,6 @@ impl ManifestReader {
             loaded.desired.diagnostics.iter().filter(|it| it.is_error() && !it.is_foreign()).map(|it| &it.file);
         paths.extend(loaded.desired.objects.values().map(|manifest| &manifest.file).chain(invalid).cloned());
         Ok(paths)
-    }
-
-    /// Whether a `later` commit has none of the `awaited` changes to the `revertPaths` of an agent.
-    pub(super) async fn is_replaced(
-        &mut self,
-        agent: &ObjectKey,
-        awaited: Range<&CommitSha>,
-        later: &CommitSha,
-    ) -> Result<bool, RepositoryError> {
-        let loaded = self.load(awaited.end).await?;
-        let Some(manifest) = loaded.desired.objects.get(agent) else { return Ok(false) };
-        let paths = RevertPaths::new(&self.source, &loaded, revert_paths(&manifest.object()));
-        Ok(paths.changes(awaited.end, later).await?.replaces(&paths.changes(awaited.start, awaited.end).await?))
     }
 
     /// Warnings about the skipped objects that differ from the `parent`.

@@ -6,7 +6,7 @@ use kube::api::{Api, Portforwarder};
 
 use super::ApiServer;
 use crate::chain::Chain;
-use crate::measure::port_forward::{PodConnection, PortForwarder};
+use crate::forwarding::{PodConnection, PortForwarder};
 use crate::object::ObjectKey;
 
 #[async_trait]

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::Timestamp;
 use serde_json::{Map, Value, json};
 
-use super::field_rules::{FieldRule, Merge, item_key};
-use super::field_set::{FieldSet, PathElement, is_without_owner, owned_metadata};
+use crate::api::field_ownership::field_rules::{FieldRule, Merge, item_key};
+use crate::api::field_ownership::field_set::{FieldSet, PathElement, is_without_owner, owned_metadata};
 use crate::object::{Object, Part};
 
 /// How a manager came to own its fields.

@@ -3,7 +3,7 @@
 
 use serde_json::{Map, Value, json};
 
-use super::field_rules::FieldRule;
+use crate::api::field_ownership::field_rules::FieldRule;
 use crate::object::{ImageRef, Kind, Object};
 
 /// The object with the defaults that the API server adds.

@@ -10,8 +10,6 @@ mod apply;
 mod controllers;
 mod defaults;
 mod faults;
-mod field_rules;
-mod field_set;
 mod garbage;
 mod gateway;
 mod pods;
@@ -39,7 +37,6 @@ use crate::cluster::secrecy::without_values;
 use crate::cluster::{Cluster, ClusterError, ClusterReader, one_or_all, with_label, with_text};
 use crate::ids::{AgentKey, Uid};
 use crate::object::{Apply, EventRecord, Kind, MergePatch, Object, ObjectKey, Part};
-pub use field_set::managed_fields;
 use requests::SERIN;
 use store::{ClusterState, Writer};
 
@@ -154,7 +151,6 @@ impl SimulatedCluster {
     }
 
     /// Lets that controller answer in another way.
-    #[cfg(test)]
     pub fn set_gateway_rule(&self, rule: store::GatewayRule) {
         let mut state = self.state.lock();
         state.gateway_rule = Some(rule);
@@ -282,7 +278,6 @@ impl SimulatedCluster {
     }
 
     /// [`Self::edit`] for the status.
-    #[cfg(test)]
     pub fn edit_status(&self, manager: &str, key: &ObjectKey, change: impl FnOnce(&mut Object)) {
         let edited = self.state.lock().update(manager, key, Part::Status, self.clock.now(), Writer::Other, change);
         edited.expect("the object exists");
@@ -439,7 +434,6 @@ impl SimulatedCluster {
     }
 
     /// How many objects all lists have returned.
-    #[cfg(test)]
     pub fn listed_objects(&self) -> usize {
         self.state.lock().listed_objects
     }

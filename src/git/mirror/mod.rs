@@ -30,9 +30,10 @@ use super::listing::{Endings, LastListing};
 use super::objects::{self, ReadFailure, sha};
 use super::remote::Remote;
 use super::{
-    CommitInfo, FileVersions, LastChange, NetworkLimits, Proposal, ProposedCommit, Publication, PublishOutcome,
-    RepoAddress, Repository, RepositoryError, Revision, Snapshot, TokenIssuer, command, commit, local,
+    FileVersions, LastChange, NetworkLimits, Proposal, ProposedCommit, Publication, PublishOutcome, RepoAddress,
+    Repository, RepositoryError, Revision, Snapshot, TokenIssuer, command, commit, local,
 };
+use crate::commit::CommitInfo;
 use crate::ids::{BlobId, BranchName, CommitSha, TreePath};
 use refs::{branch_ref, local_tip, mirror_ref};
 use store::MirrorStore;

@@ -12,10 +12,11 @@ use parking_lot::{Mutex, MutexGuard};
 
 use super::history::{Commit, History, LoggedCommit};
 use super::person::SimulatedPerson;
+use crate::commit::CommitInfo;
 use crate::git::commit::trailer_of;
 use crate::git::{
-    Author, CommitInfo, FileVersion, FileVersions, LastChange, NewCommit, Proposal, ProposedCommit, Publication,
-    PublishOutcome, Repository, RepositoryError, Revision, Snapshot,
+    Author, FileVersion, FileVersions, LastChange, NewCommit, Proposal, ProposedCommit, Publication, PublishOutcome,
+    Repository, RepositoryError, Revision, Snapshot,
 };
 use crate::ids::{BlobId, BranchName, CommitSha, TreePath};
 

@@ -1,7 +1,7 @@
 //! Files as people save them: other encodings, invisible characters, and near misses.
 
 use super::*;
-use crate::encoding::tests::utf16_files;
+use crate::encoding::utf16_files;
 use crate::manifest::{Diagnostic, KindRule, SourceUsage, add_positions, parse_strings, propose_all_kinds};
 
 const MAP: &str = "apiVersion: v1\nkind: ConfigMap\nmetadata: { name: map }\n";

@@ -26,12 +26,12 @@ use crate::ids::MetricValue;
 use crate::manifest::{read_cases, skipped_lines};
 use crate::measure::no_value::NoValue;
 use crate::measure::{Observation, Places};
+use crate::measurement::cases::{FailedCase, StableResult, TestedCases};
+use crate::measurement::pairwise::PairwiseResult;
+use crate::measurement::records::MAX_FAILED_CASES;
+use crate::measurement::request::ConversationPurpose;
+use crate::measurement::request::{ConversationRequest, MeasuredDetails, MeasuredValue, MeasurementTarget};
 use crate::object::short_hash;
-use crate::rollout::input::measurement::ConversationPurpose;
-use crate::rollout::input::measurement::{ConversationRequest, MeasuredDetails, MeasuredValue, MeasurementTarget};
-use crate::rollout::state::cases::{FailedCase, StableResult, TestedCases};
-use crate::rollout::state::measurements::MAX_FAILED_CASES;
-use crate::rollout::state::pairwise::PairwiseResult;
 use crate::text::{inert, without_controls};
 use crate::workload::AgentSide;
 

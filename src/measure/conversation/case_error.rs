@@ -1,7 +1,7 @@
 //! Why a case has no result.
 
 use crate::measure::no_value::NoValue;
-use crate::rollout::state::measurement_error::MeasurementError;
+use crate::measurement::error::MeasurementError;
 
 pub(super) const NEITHER_ANSWERS: &str = "neither version answers";
 

@@ -15,7 +15,7 @@ use super::judge_reply::{check_fully_read, judgement, reply_object};
 use crate::api::analysis::conversation::recorded::RecordedTurn;
 use crate::api::analysis::conversation::{Answer, JudgeApi, JudgeModel, Judgement, TestCase, TestTurn};
 use crate::measure::HttpMetricSource;
-use crate::rollout::state::excerpt::quote;
+use crate::measurement::excerpt::quote;
 
 const TIMEOUT: Duration = Duration::from_secs(120);
 

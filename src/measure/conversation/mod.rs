@@ -81,9 +81,9 @@ use super::port_forward::ForwardedPort;
 use super::{Credentials, HttpMetricSource, MeasurementAccess, Observation, Places};
 use crate::api::analysis::conversation::JudgeModel;
 use crate::api::names::PORT_ANNOTATION;
+use crate::api::pods::is_unready;
+use crate::measurement::request::{ConversationPurpose, ConversationRequest, MeasurementTarget};
 use crate::object::Object;
-use crate::rollout::input::measurement::{ConversationPurpose, ConversationRequest, MeasurementTarget};
-use crate::rollout::input::pod::is_unready;
 use crate::workload::{AgentSide, credential_secret};
 
 pub use address::AgentAddress;

@@ -7,8 +7,8 @@ use crate::api::analysis::pairwise::findings::TieReason;
 use crate::api::analysis::pairwise::sequential::MIN_TO_PASS;
 use crate::ids::MetricValue;
 use crate::measure::no_value::NoValue;
-use crate::rollout::state::measurement_error::MeasurementError;
-use crate::rollout::state::pairwise::PairwiseResult;
+use crate::measurement::error::MeasurementError;
+use crate::measurement::pairwise::PairwiseResult;
 use crate::text::{counted, some_of};
 
 /// One in so many cases may be refused. A content filter can refuse a whole kind of questions.

@@ -6,7 +6,7 @@ use super::{FailedAnswers, JudgedPair};
 use crate::api::analysis::pairwise::findings::{PairFindings, TieReason, VersionSizes};
 use crate::api::analysis::pairwise::sequential::SequentialTest;
 use crate::api::analysis::pairwise::{PairOutcome, PairTally};
-use crate::rollout::state::pairwise::{ComparedCase, PairwiseResult};
+use crate::measurement::pairwise::{ComparedCase, PairwiseResult};
 
 /// Fewer questions can well have the same right answer.
 const MIN_REPEATS: usize = 5;

@@ -10,10 +10,10 @@ use crate::api::analysis::pairwise::PairOutcome;
 use crate::api::analysis::pairwise::findings::{TieReason, VersionSizes};
 use crate::api::analysis::pairwise::settings::PairwiseSettings;
 use crate::measure::no_value::NoValue;
-use crate::rollout::state::cases::QuotedAnswers;
-use crate::rollout::state::excerpt::quote;
-use crate::rollout::state::measurement_error::MeasurementError;
-use crate::rollout::state::transcript::PairVerdict;
+use crate::measurement::cases::QuotedAnswers;
+use crate::measurement::error::MeasurementError;
+use crate::measurement::excerpt::quote;
+use crate::measurement::transcript::PairVerdict;
 use crate::text::without_controls;
 
 /// What all cases of one comparison share.

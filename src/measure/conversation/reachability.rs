@@ -21,10 +21,10 @@ use super::line::Line;
 use super::simulated_user::CaseScript;
 use super::throttling::{LastResponse, RequestCounts};
 use crate::api::analysis::conversation::Answer;
+use crate::api::pods::{created, is_disrupted};
 use crate::measure::MeasurementAccess;
 use crate::measure::port_forward::ConnectionFault;
 use crate::object::Object;
-use crate::rollout::input::pod::{created, is_disrupted};
 use crate::workload::AgentSide;
 
 /// A kubelet can stop a pod before Serin's watch reports its deletion.

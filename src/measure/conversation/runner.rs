@@ -18,8 +18,8 @@ use super::{CUT_OFF, FailedAnswers, Judge, JudgedPair, MAX_PROMPT_BYTES, Pairwis
 use crate::api::analysis::conversation::http_template::strings_mut;
 use crate::api::analysis::conversation::{Answer, Grade, TestCase, ToolCall};
 use crate::measure::no_value::NoValue;
-use crate::rollout::input::measurement::ConversationRequest;
-use crate::rollout::state::cases::{FailedCase, StableResult};
+use crate::measurement::cases::{FailedCase, StableResult};
+use crate::measurement::request::ConversationRequest;
 use crate::text::{one_line, shorten, without_controls};
 use crate::workload::AgentSide;
 

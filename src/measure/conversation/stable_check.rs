@@ -12,7 +12,7 @@ use super::{CaseScript, Respondent};
 use crate::api::analysis::conversation::{TestCase, TestTurn, TextReading};
 use crate::ids::MetricValue;
 use crate::measure::Observation;
-use crate::rollout::input::measurement::{
+use crate::measurement::request::{
     ConversationPurpose, ConversationRequest, MeasuredDetails, MeasuredValue, MeasurementTarget, StableReply,
 };
 use crate::text::without_controls;

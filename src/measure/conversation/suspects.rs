@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 
 use super::throttling::{LastResponse, RequestCounts};
 use crate::api::analysis::conversation::{Answer, TestCase};
-use crate::rollout::state::stable_check::SuspectCase;
+use crate::measurement::cases::SuspectCase;
 use crate::text::without_controls;
 use crate::workload::AgentSide;
 

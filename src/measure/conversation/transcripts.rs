@@ -6,8 +6,8 @@ use parking_lot::Mutex;
 
 use super::{CaseAttempt, CaseResult, FailedAnswers, JudgedPair};
 use crate::api::analysis::conversation::TestCase;
-use crate::rollout::state::confirmation::ConfirmedCase;
-use crate::rollout::state::transcript::{
+use crate::measurement::confirmation::ConfirmedCase;
+use crate::measurement::transcript::{
     CaseTranscript, MAX_TRANSCRIPTS, TranscriptReply, TranscriptUsage, VersionTranscript, keep_within_limit,
 };
 

@@ -11,8 +11,8 @@ use super::conversation::{Agent, body, completion};
 use super::pairwise::{choice, compared, judge};
 use super::{Reply, TestServer, json_response};
 use crate::api::analysis::confirm::{CaseFinding, ExcessKind};
-use crate::rollout::input::measurement::ConversationPurpose;
-use crate::rollout::state::confirmation::Confirmation;
+use crate::measurement::confirmation::Confirmation;
+use crate::measurement::request::ConversationPurpose;
 
 pub(super) fn case_number(request: &str) -> usize {
     message(request).lines().next().unwrap().parse().unwrap()

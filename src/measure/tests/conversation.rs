@@ -16,14 +16,14 @@ use tokio_tungstenite::tungstenite::Message;
 use super::{Reply, TestServer, json_response, source};
 use crate::api::analysis::RolloutAnalysis;
 use crate::api::analysis::conversation::ChatProtocol;
+use crate::forwarding::PortForwarder;
 use crate::ids::{AgentKey, RolloutId};
 use crate::measure::conversation::OAuthTokens;
-use crate::measure::port_forward::PortForwarder;
 use crate::measure::{FailedAnswers, FinishedConversations, MeasurementAccess, Observation, SessionApi};
+use crate::measurement::cases::TestedCases;
+use crate::measurement::request::{ConversationPurpose, ConversationRequest, MeasurementTarget};
+use crate::measurement::request::{MeasuredQuantity, MeasurementRequest};
 use crate::object::{Kind, Object, ObjectKey};
-use crate::rollout::input::measurement::{ConversationPurpose, ConversationRequest, MeasurementTarget};
-use crate::rollout::input::measurement::{MeasuredQuantity, MeasurementRequest};
-use crate::rollout::state::cases::TestedCases;
 use crate::workload::AgentSide;
 
 const REFUND: &str = "{description: refund, turns: [{message: money, assert: [{type: icontains, value: 5 days}]}]}";

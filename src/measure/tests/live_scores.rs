@@ -13,8 +13,8 @@ use super::{NoValue, TestServer, json_response, source};
 use crate::api::analysis::RolloutAnalysis;
 use crate::api::analysis::placeholders::BuiltInArguments;
 use crate::ids::AgentKey;
+use crate::measurement::error::MeasurementError;
 use crate::object::Object;
-use crate::rollout::state::measurement_error::MeasurementError;
 
 fn read(path: &str) -> Value {
     serde_saphyr::from_str(&std::fs::read_to_string(format!("{}/{path}", env!("CARGO_MANIFEST_DIR"))).unwrap()).unwrap()

@@ -9,7 +9,7 @@ use super::{TestServer, json_response};
 use crate::api::analysis::pairwise::PairTally;
 use crate::measure::FailedAnswers;
 use crate::measure::conversation::QUALIFYING_CALLS;
-use crate::rollout::state::pairwise::PairwiseResult;
+use crate::measurement::pairwise::PairwiseResult;
 
 /// A judge that knows the known pairs. `reply` gets the number of any other case, and the answer A.
 pub(super) async fn judge(reply: impl Fn(usize, &str) -> String + Send + Sync + 'static) -> TestServer {

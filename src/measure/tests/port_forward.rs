@@ -10,9 +10,10 @@ use tokio::net::TcpStream;
 
 use super::conversation::{Agent, completion, facade, saying};
 use super::{Reply, TestServer};
-use crate::measure::port_forward::{ForwardedPort, PodConnection, PortForwarder};
+use crate::forwarding::{PodConnection, PortForwarder};
+use crate::measure::port_forward::ForwardedPort;
+use crate::measurement::request::{ConversationPurpose, StableReply};
 use crate::object::{Kind, Object, ObjectKey};
-use crate::rollout::input::measurement::{ConversationPurpose, StableReply};
 
 const CASES: &str = "tests: [{turns: [{message: a}]}]";
 

@@ -1,7 +1,7 @@
 //! Servers with the API of Prometheus, and proxies in front of them.
 
 use super::*;
-use crate::rollout::state::measurement_error::MeasurementError;
+use crate::measurement::error::MeasurementError;
 
 /// A response with the value 0 and further fields.
 fn zero(fields: Value) -> Reply {

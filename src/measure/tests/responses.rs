@@ -13,8 +13,8 @@ use super::pairwise::{choice, compared, judge};
 use super::server::response;
 use super::{Reply, TestServer, json_response};
 use crate::api::analysis::responses::{Loss, PartKind, RememberedResponses, ResponsePart};
-use crate::rollout::input::measurement::ConversationPurpose;
-use crate::rollout::state::confirmation::Confirmation;
+use crate::measurement::confirmation::Confirmation;
+use crate::measurement::request::ConversationPurpose;
 
 const TOPICS: [&str; 10] = ["ant", "bee", "cat", "dog", "eel", "fox", "gnu", "hen", "ibex", "jay"];
 

@@ -5,7 +5,7 @@ use serde_json::json;
 use super::conversation::{Agent, completion};
 use super::{Reply, TestServer, json_response};
 use crate::measure::Observation;
-use crate::rollout::input::measurement::{ConversationPurpose, StableReply};
+use crate::measurement::request::{ConversationPurpose, StableReply};
 
 const CASES: &str = "tests: [{turns: [{message: a, assert: [{type: contains, value: hello}]}]}]";
 

@@ -6,7 +6,7 @@ use super::TestServer;
 use super::conversation::Agent;
 use super::shown_answers::{settings, stream};
 use crate::measure::Observation;
-use crate::rollout::input::measurement::{ConversationPurpose, StableReply};
+use crate::measurement::request::{ConversationPurpose, StableReply};
 
 const TEXT: &str = "{type: progress, content: Searching}, {answer: 5 days}";
 const REMARK: &str = "{type: progress, content: Searching}";

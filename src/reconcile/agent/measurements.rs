@@ -24,8 +24,8 @@ use crate::cluster::ClusterReader;
 use crate::ids::AgentKey;
 use crate::measure::source::MetricSource;
 use crate::measure::{FinishedConversations, Places};
+use crate::measurement::request::{MeasuredDetails, Measurement, MeasurementRequest};
 use crate::reconcile::agent::access::AgentAccess;
-use crate::rollout::input::measurement::{MeasuredDetails, Measurement, MeasurementRequest};
 use crate::telemetry::{Metrics, event};
 
 /// How many measurements of one namespace are taken at the same time. The others wait, so that a
@@ -195,7 +195,7 @@ mod tests {
     use crate::cluster::simulated::SimulatedCluster;
     use crate::ids::RolloutId;
     use crate::measure::SimulatedMetrics;
-    use crate::rollout::input::measurement::{MeasuredQuantity, MeasurementTarget};
+    use crate::measurement::request::{MeasuredQuantity, MeasurementTarget};
     use crate::workload::AgentSide;
 
     #[test]

@@ -9,8 +9,8 @@ use parking_lot::Mutex;
 
 use crate::clock::Clock;
 use crate::ids::AgentKey;
+use crate::measurement::request::{MeasurementRequest, UpcomingMeasurement};
 use crate::reconcile::queue::WorkQueue;
-use crate::rollout::input::measurement::{MeasurementRequest, UpcomingMeasurement};
 
 /// The measurements that are not due yet.
 #[derive(Default)]

@@ -1,6 +1,7 @@
 //! Pushes the decisions of a source to its config branch: one commit for each decision, and one
 //! push for as many as the git server accepts. Decisions that need a review go on to `requests`.
 
+mod revert_scope;
 mod commit;
 mod content;
 pub(super) mod edits;

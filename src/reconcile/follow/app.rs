@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::live::{foreign, of_others, reader_of, versioned_config_maps};
 use crate::api::names::{AGENT_LABEL, PORT_ANNOTATION, WORKLOAD_LABEL};
+use crate::api::pods::owns_pod;
 use crate::api::siblings::{SharedPart, has_opted_out, workload_name};
 use crate::api::version::Edit;
 use crate::api::workload::{
@@ -19,7 +20,7 @@ use crate::reconcile::memory::index_cache::ObjectIndex;
 use crate::reconcile::memory::reference_index::Referent;
 use crate::reconcile::sources::{LoadedCommit, Source};
 use crate::rollout::Deployment;
-use crate::rollout::input::app::{AppWorkload, AppWorkloads, owns_pod};
+use crate::rollout::input::app::{AppWorkload, AppWorkloads};
 use crate::rollout::input::world::World;
 
 /// The parts of each workload, by its name.

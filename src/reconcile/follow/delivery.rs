@@ -4,13 +4,13 @@ use super::history::{MAX_COMMITS, RevertPaths};
 use super::live::verdict_pods;
 use crate::api::deploy_tool::{DeployTool, ProblemState, ToolRevision, ToolStatus};
 use crate::api::names::REVISION_ANNOTATION;
+use crate::api::pods::has_ended;
 use crate::cluster::ClusterReader;
 use crate::follow::assess::FollowInput;
 use crate::follow::delivery::{correction, partial};
 use crate::git::RepositoryError;
 use crate::ids::{BranchName, CommitSha};
 use crate::object::Object;
-use crate::rollout::input::pod::has_ended;
 use crate::rollout::state::delivery::{ChangeState, TrackedChange};
 
 pub(super) struct DeliveryReader<'a> {

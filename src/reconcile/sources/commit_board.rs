@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 
 use crate::git_host::{CommitState, CommitStatus};
 use crate::ids::{AgentKey, CommitSha, RolloutId};
-use crate::report::commit_page::RolloutLine;
+use crate::reconcile::telling::commit_page::RolloutLine;
 
 /// How many commits are remembered after all their rollouts have ended. Another rollout of a commit
 /// can start later.

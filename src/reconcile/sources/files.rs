@@ -7,7 +7,8 @@ use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
 use parking_lot::Mutex;
 
-use crate::git::{Repository, RepositoryError, SkippedEntry, Snapshot};
+use crate::commit::SkippedEntry;
+use crate::git::{Repository, RepositoryError, Snapshot};
 use crate::ids::{BlobId, CommitSha, TreePath};
 use crate::manifest::{Assembly, Desired, LoadedFile, POLICY_FILE, SourceUsage, is_manifest};
 use crate::object::ObjectKey;

@@ -14,7 +14,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::{SignedDuration, Timestamp};
 
 use crate::api::duration::after;
-use crate::git::{NewCommit, Publication, PublishOutcome, with_prefix};
+use crate::commit::message::with_prefix;
+use crate::git::{NewCommit, Publication, PublishOutcome};
 use crate::ids::{AgentKey, BranchName, CommitSha, SourceName, TreePath};
 use crate::object::{Kind, ObjectKey};
 use crate::reconcile::leader::Leading;

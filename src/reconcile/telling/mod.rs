@@ -4,6 +4,7 @@
 //! [`Task::Notify`] wait for the servers. An outcome stays in the state of its agent until they
 //! have delivered it (`rollout/rules/untold.rs`). All else is told at most once.
 
+pub mod commit_page;
 mod announce;
 mod recipient;
 
@@ -18,8 +19,8 @@ use crate::ids::{AgentKey, CommitSha, RolloutId};
 use crate::notification::{Notification, NotificationEvent};
 use crate::object::Object;
 use crate::reconcile::sources::Source;
+use crate::reconcile::telling::commit_page::RolloutLine;
 use crate::reconcile::{Controller, Task};
-use crate::report::commit_page::RolloutLine;
 use crate::rollout::Awaited;
 use crate::rollout::input::world::Audience;
 use crate::rollout::state::recorded::RolloutState;

@@ -4,7 +4,7 @@ use serde_json::json;
 
 use super::*;
 use crate::ids::MetricValue;
-use crate::rollout::MeasuredValue;
+use crate::measurement::request::MeasuredValue;
 
 const ANALYSIS: &str = "[{analysis: {templateName: quality}}]";
 

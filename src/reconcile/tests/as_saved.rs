@@ -1,7 +1,7 @@
 //! The daemon with files as people save them.
 
 use super::*;
-use crate::encoding::tests::utf16_files;
+use crate::encoding::utf16_files;
 
 #[test]
 fn a_promotion_writes_a_utf16_manifest_as_utf8() {

@@ -4,7 +4,7 @@ use parking_lot::Mutex;
 
 use super::*;
 use crate::ids::MetricValue;
-use crate::rollout::MeasuredValue;
+use crate::measurement::request::MeasuredValue;
 
 pub(super) const PAUSED: &str = "[{setWeight: 50}, {pause: {}}]";
 

@@ -5,8 +5,8 @@ use parking_lot::Mutex;
 use super::*;
 use crate::api::analysis::MetricQuery;
 use crate::ids::MetricValue;
-use crate::rollout::MeasuredValue;
-use crate::rollout::input::measurement::MeasuredQuantity;
+use crate::measurement::request::MeasuredQuantity;
+use crate::measurement::request::MeasuredValue;
 
 const STEP: &str = "[{setWeight: 50}, {analysis: {templateName: quality}}]";
 

@@ -6,7 +6,7 @@ use super::routes::{EXTERNAL, write_routes};
 use super::*;
 use crate::api::names::TRACK_LABEL;
 use crate::ids::MetricValue;
-use crate::rollout::input::measurement::{MeasuredQuantity, MeasuredValue};
+use crate::measurement::request::{MeasuredQuantity, MeasuredValue};
 use crate::workload::AgentSide;
 
 const FIRST: &str = "[{setWeight: 0}, {analysis: {templateName: smoke}}, {setWeight: 50}, {pause: {}}]";

@@ -2,8 +2,9 @@
 
 use super::conversations::template;
 use super::*;
+use crate::commit::RequestText;
 use crate::git_host::simulated::SimulatedHost;
-use crate::git_host::{RequestPolicy, RequestText, RequestUse};
+use crate::git_host::{RequestPolicy, RequestUse};
 use crate::workload::AgentSide;
 
 const STEPS: &str = "[{setWeight: 0}, {analysis: {templateName: smoke}}, {setWeight: 100}]\n    preset: safe";

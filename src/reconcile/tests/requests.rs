@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use super::*;
+use crate::commit::RequestText;
 use crate::decision::request::{WITHDRAWN, abort_branch};
 use crate::git_host::simulated::{SimulatedHost, SimulatedRequest};
-use crate::git_host::{HostFault, MergeMethod, RequestPolicy, RequestText, RequestUse};
+use crate::git_host::{HostFault, MergeMethod, RequestPolicy, RequestUse};
 use crate::ids::RolloutId;
 
 const AUTOMATIC: &str = "[{setWeight: 50}]\n    rollback: {mode: automatic, cooldown: 1s}";

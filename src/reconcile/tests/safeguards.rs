@@ -3,7 +3,7 @@
 use super::unstable_pods::CANDIDATE;
 use super::*;
 use crate::ids::MetricValue;
-use crate::rollout::MeasuredValue;
+use crate::measurement::request::MeasuredValue;
 
 const PAUSED: &str = "[{setWeight: 50}, {pause: {duration: 30m}}, {setWeight: 100}]";
 const MEASURED: &str = "[{setWeight: 50}, {analysis: {templateName: errors}}, {setWeight: 100}]";

@@ -4,8 +4,9 @@ use async_trait::async_trait;
 use parking_lot::Mutex;
 
 use super::*;
+use crate::commit::RequestText;
 use crate::git_host::simulated::SimulatedHost;
-use crate::git_host::{CommitState, HostFault, RequestPolicy, RequestText, RequestUse};
+use crate::git_host::{CommitState, HostFault, RequestPolicy, RequestUse};
 use crate::notification::{DeliveryError, Notification, NotificationEvent, NotificationFilter, NotificationSender};
 use crate::reconcile::telling::Recipient;
 

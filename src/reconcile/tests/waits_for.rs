@@ -4,8 +4,8 @@ use serde_json::json;
 
 use super::*;
 use crate::ids::MetricValue;
+use crate::measurement::request::MeasuredValue;
 use crate::report::view::AgentView;
-use crate::rollout::MeasuredValue;
 use crate::rollout::input::freeze::FREEZE_FILE;
 
 const STEPS: &str = "[{setWeight: 50}, {pause: {duration: 10m}}, {pause: {}}]";

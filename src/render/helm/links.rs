@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::Chart;
-use crate::git::SkippedEntry;
+use crate::commit::SkippedEntry;
 use crate::ids::TreePath;
 use crate::manifest::{Diagnostic, Position};
 use crate::render::inputs::{BuildInputs, Walk, WalkEnd, directory_of, is_below, join, relative, resolve};

@@ -7,11 +7,12 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::api::duration::after;
 use crate::api::names::{REVISION_HASH_LABEL, TEMPLATE_HASH_LABEL};
+use crate::api::pods::{created, has_broken_container, time, why_failing};
 use crate::api::siblings::workload_name;
 use crate::api::workload::STATEFUL_SET;
-use crate::object::{Object, ObjectKey};
+use crate::object::Object;
 use crate::rollout::input::deployment::Deployment;
-use crate::rollout::input::pod::{Pod, PodState, created, has_broken_container, time, why_failing};
+use crate::rollout::input::pod::{Pod, PodState};
 use crate::rollout::state::release_check::ReadyPods;
 use crate::workload::AgentSide;
 
@@ -217,19 +218,6 @@ fn started_before(pod: &Pod<'_>, change: Timestamp) -> bool {
     let statuses = pod.object.at("/status/containerStatuses").and_then(|all| all.as_array());
     let mut starts = statuses.into_iter().flatten().filter_map(|status| time(&status["state"]["running"]["startedAt"]));
     created(pod.object) < change && starts.any(|start| start < change)
-}
-
-/// Whether a `workload` controls a `pod`. Its selector can also match the pods of Jobs, of workers
-/// and of Serin.
-pub fn owns_pod(workload: &ObjectKey, pod: &Object) -> bool {
-    let name = workload.name.as_str();
-    let (kind, name) = match pod.label(TEMPLATE_HASH_LABEL) {
-        _ if workload.kind == STATEFUL_SET => ("StatefulSet", name.to_owned()),
-        Some(hash) => ("ReplicaSet", format!("{name}-{hash}")),
-        None => return false,
-    };
-    let owners = pod.at("/metadata/ownerReferences").and_then(|owners| owners.as_array());
-    owners.into_iter().flatten().any(|owner| owner["kind"] == kind && owner["name"] == *name)
 }
 
 #[cfg(test)]

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use jiff::Timestamp;
 
 use crate::api::names;
+use crate::api::pods::time;
 use crate::api::workload::deployment_keys;
 use crate::ids::{Digest, Uid, Weight};
 use crate::object::{Object, ObjectKey};
-use crate::rollout::input::pod::time;
 
 /// The fields of a live Deployment that the engine uses.
 #[derive(Clone, Debug, PartialEq, Eq)]

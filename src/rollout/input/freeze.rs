@@ -213,7 +213,7 @@ mod tests {
 
     #[test]
     fn a_freeze_is_read_as_people_save_it() {
-        let [utf16, _] = crate::encoding::tests::utf16_files("reason: größer\r\n");
+        let [utf16, _] = crate::encoding::utf16_files("reason: größer\r\n");
         assert_eq!(Freeze::parse(&utf16).unwrap().reason, "größer");
         let error = Freeze::parse("reason:\u{a0}away\n".as_bytes()).unwrap_err();
         assert_eq!(error.to_string(), ".serin/freeze:1:8: unexpected non-ASCII character \\u{a0}");

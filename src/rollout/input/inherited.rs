@@ -1,8 +1,9 @@
 //! Tells the pods that a rollout has inherited from those of its own candidate.
 
 use super::context::AgentContext;
-use super::pod::{Pod, PodState, created};
+use super::pod::{Pod, PodState};
 use crate::api::names::VERSION_ANNOTATION;
+use crate::api::pods::created;
 use crate::workload::AgentSide;
 
 impl AgentContext<'_> {

@@ -8,7 +8,6 @@ pub mod deployed;
 pub mod deployment;
 pub mod freeze;
 pub mod git;
-pub mod measurement;
 pub mod pod;
 mod inherited;
 mod readiness_gate;

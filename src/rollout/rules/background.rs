@@ -16,12 +16,14 @@ use crate::api::analysis::Metric;
 use crate::api::analysis::rollout_analysis::check_background;
 use crate::api::duration::after;
 use crate::api::{AnalysisStep, Evidence, Standing, Step};
-use crate::decision::{AnalysisPlace, RollbackReason};
+use crate::decision::RollbackReason;
 use crate::ids::Weight;
+use crate::measurement::records::TemplateVersion;
+use crate::measurement::request::AnalysisRun;
+use crate::measurement::summary::AnalysisPlace;
 use crate::object::Object;
 use crate::rollout::facts::Fact;
 use crate::rollout::input::context::AgentContext;
-use crate::rollout::input::measurement::AnalysisRun;
 use crate::rollout::rules::measuring::{
     FoundTemplate, MIN_INTERVAL, Measuring, NextMeasurement, RETRY, Reading, find_template, new_record,
 };
@@ -31,7 +33,6 @@ use crate::rollout::rules::waiting::{Wait, WaitReason};
 use crate::rollout::rules::{explaining, judging};
 use crate::rollout::state::active::{ActiveRollout, Phase};
 use crate::rollout::state::background::{BackgroundProgress, WatchedMetric, WeightPeriod};
-use crate::rollout::state::measurements::TemplateVersion;
 use crate::rollout::state::recorded::RolloutState;
 
 impl WatchedMetric {

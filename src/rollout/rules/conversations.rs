@@ -15,79 +15,73 @@ use crate::api::workload::{service_hosts, stable_name, tested_workload};
 use crate::api::{AgentRuntime, ConversationQuery, Evidence, Rollout};
 use crate::ids::{RolloutId, Weight};
 use crate::manifest::workload::prompt::{config_maps_of, prompts_with_pack};
-use crate::object::{Kind, Object, ObjectKey, short_hash};
-use crate::rollout::input::context::AgentContext;
-use crate::rollout::input::measurement::{
+use crate::measurement::cases::SuspectCase;
+use crate::measurement::request::{
     ConversationPurpose, ConversationRequest, MeasuredQuantity, Measurement, MeasurementRequest, MeasurementTarget,
 };
+use crate::object::{Kind, Object, ObjectKey, short_hash};
+use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::version::{AgentVersion, read_versions};
 use crate::rollout::input::world::World;
 use crate::rollout::rules::measuring::built_in_arguments;
 use crate::rollout::rules::step_selection::StepSelection;
-use crate::rollout::state::stable_check::SuspectCase;
 
-impl ConversationRequest {
-    /// The next conversations of `metric`. `before` is what its samples have shown so far.
-    ///
-    /// # Errors
-    /// What is missing, for people.
-    pub(super) fn new(
-        agent: &AgentContext<'_>,
-        metric: &Metric,
-        query: &ConversationQuery,
-        before: Option<Evidence>,
-    ) -> Result<Self, String> {
-        let find = |key: ObjectKey| {
-            let missing = || Err(format!("{} {:?} not found", key.kind.kind, key.name));
-            agent.world.analysis.test_inputs.get(&key).cloned().unwrap_or_else(missing)
-        };
-        let judge = query.judge_provider(&agent.key.namespace);
-        let is_used_by = |version: &AgentVersion| {
-            let mut providers = version.providers.iter().flatten().filter_map(|(_, provider)| provider.as_ref());
-            providers.any(|provider| judge.as_ref().is_some_and(|judge| provider.is_named_by(judge)))
-        };
-        if agent.candidate.as_ref().is_some_and(is_used_by) && !is_used_by(&agent.stable) {
-            return Err("the judge is the Provider that this rollout tries; name another one".to_owned());
-        }
-        let drawn = before.map_or(0, |evidence| u32::try_from(evidence.samples).unwrap_or(u32::MAX));
-        let request = Self {
-            agent: agent.key.clone(),
-            purpose: ConversationPurpose::Candidate,
-            suspect: None,
-            service_hosts: service_hosts(&agent.world.agent),
-            tested_workload: tested_workload(&agent.world.agent),
-            query: query.clone(),
-            protocol: query.protocol_of(&agent.world.agent)?,
-            config_map: query.config_map(&agent.key.namespace).map(find).transpose()?,
-            judge: judge.map(find).transpose()?,
-            stable_prompt: if query.includes_prompt() { stable_prompt(agent) } else { None },
-            condition: Some(metric.condition.clone()),
-            known_failures: None,
-            waived: WaivedTests::default(),
-            remembered: None,
-            draws: metric.verdict.as_ref().map(|rule| rule.max_samples.saturating_sub(drawn).min(DRAWS)),
-            verdict: metric.verdict.clone(),
-            overdue_before: None,
-            is_paired: metric.comparison().is_some(),
-            is_stable_optional: StepSelection::of_recorded(agent).is_urgent(),
-            has_users: agent
-                .state
-                .active
-                .as_ref()
-                .is_none_or(|rollout| agent.delivered_weight(rollout) != Weight::ZERO),
-            prices: [agent.candidate.as_ref().unwrap_or(&agent.stable), &agent.stable].map(pricing),
-        };
-        if agent.mode.runs_pods() {
-            return Ok(request);
-        }
-        let evidence = agent.state.release_check().map(|check| check.evidence.clone()).unwrap_or_default();
-        Ok(Self {
-            purpose: ConversationPurpose::InPlace,
-            known_failures: Some(evidence.known_failures.unwrap_or_default()),
-            remembered: Some(evidence.responses),
-            ..request
-        })
+/// The next conversations of `metric`. `before` is what its samples have shown so far.
+///
+/// # Errors
+/// What is missing, for people.
+pub(super) fn conversation_request(
+    agent: &AgentContext<'_>,
+    metric: &Metric,
+    query: &ConversationQuery,
+    before: Option<Evidence>,
+) -> Result<ConversationRequest, String> {
+    let find = |key: ObjectKey| {
+        let missing = || Err(format!("{} {:?} not found", key.kind.kind, key.name));
+        agent.world.analysis.test_inputs.get(&key).cloned().unwrap_or_else(missing)
+    };
+    let judge = query.judge_provider(&agent.key.namespace);
+    let is_used_by = |version: &AgentVersion| {
+        let mut providers = version.providers.iter().flatten().filter_map(|(_, provider)| provider.as_ref());
+        providers.any(|provider| judge.as_ref().is_some_and(|judge| provider.is_named_by(judge)))
+    };
+    if agent.candidate.as_ref().is_some_and(is_used_by) && !is_used_by(&agent.stable) {
+        return Err("the judge is the Provider that this rollout tries; name another one".to_owned());
     }
+    let drawn = before.map_or(0, |evidence| u32::try_from(evidence.samples).unwrap_or(u32::MAX));
+    let request = ConversationRequest {
+        agent: agent.key.clone(),
+        purpose: ConversationPurpose::Candidate,
+        suspect: None,
+        service_hosts: service_hosts(&agent.world.agent),
+        tested_workload: tested_workload(&agent.world.agent),
+        query: query.clone(),
+        protocol: query.protocol_of(&agent.world.agent)?,
+        config_map: query.config_map(&agent.key.namespace).map(find).transpose()?,
+        judge: judge.map(find).transpose()?,
+        stable_prompt: if query.includes_prompt() { stable_prompt(agent) } else { None },
+        condition: Some(metric.condition.clone()),
+        known_failures: None,
+        waived: WaivedTests::default(),
+        remembered: None,
+        draws: metric.verdict.as_ref().map(|rule| rule.max_samples.saturating_sub(drawn).min(DRAWS)),
+        verdict: metric.verdict.clone(),
+        overdue_before: None,
+        is_paired: metric.comparison().is_some(),
+        is_stable_optional: StepSelection::of_recorded(agent).is_urgent(),
+        has_users: agent.state.active.as_ref().is_none_or(|rollout| agent.delivered_weight(rollout) != Weight::ZERO),
+        prices: [agent.candidate.as_ref().unwrap_or(&agent.stable), &agent.stable].map(pricing),
+    };
+    if agent.mode.runs_pods() {
+        return Ok(request);
+    }
+    let evidence = agent.state.release_check().map(|check| check.evidence.clone()).unwrap_or_default();
+    Ok(ConversationRequest {
+        purpose: ConversationPurpose::InPlace,
+        known_failures: Some(evidence.known_failures.unwrap_or_default()),
+        remembered: Some(evidence.responses),
+        ..request
+    })
 }
 
 /// Conversations with stable, which belong to no step.
@@ -115,8 +109,7 @@ impl StableQuestion<'_> {
         if let Some(result) = agent.world.analysis.measurements.iter().find(|result| result.target == target) {
             return Some(result);
         }
-        let of_candidate =
-            ConversationRequest::new(agent, self.metric, self.metric.query.conversation()?, None).ok()?;
+        let of_candidate = conversation_request(agent, self.metric, self.metric.query.conversation()?, None).ok()?;
         let request = ConversationRequest {
             purpose: self.purpose,
             suspect: self.suspect,

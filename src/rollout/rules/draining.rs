@@ -9,10 +9,10 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::api::duration::{after, parse_duration};
 use crate::api::names::DRAIN_TIMEOUT_ANNOTATION;
+use crate::measurement::request::{MeasuredQuantity, MeasurementRequest, MeasurementTarget};
 use crate::object::{EventRecord, EventType};
 use crate::rollout::facts::Fact;
 use crate::rollout::input::context::{AgentContext, PROPAGATION_TIME};
-use crate::rollout::input::measurement::{MeasuredQuantity, MeasurementRequest, MeasurementTarget};
 use crate::rollout::input::world::World;
 use crate::rollout::rules::waiting::{Wait, WaitReason};
 use crate::rollout::state::active::{ActiveRollout, Phase};

@@ -2,9 +2,9 @@
 
 use super::{judging, waivers};
 use crate::api::analysis::Metric;
-use crate::rollout::state::confirmation::ConfirmedCase;
+use crate::measurement::confirmation::ConfirmedCase;
+use crate::measurement::pairwise::PairwiseResult;
 use crate::rollout::state::failure::{Explanation, FailureEvidence};
-use crate::rollout::state::pairwise::PairwiseResult;
 use crate::rollout::state::side_records::MetricRecords;
 use crate::text::{counted, inert};
 

@@ -6,10 +6,10 @@
 use serde_json::{Value, json};
 
 use crate::api::{AgentRuntime, AnalysisStep};
+use crate::measurement::records::TemplateVersion;
 use crate::object::Object;
 use crate::rollout::input::world::World;
 use crate::rollout::state::active::Phase;
-use crate::rollout::state::measurements::TemplateVersion;
 
 /// The `live` template as it is in git, if the rollout has begun to measure with it.
 pub fn as_recorded(world: &World, live: &Object) -> Option<Object> {

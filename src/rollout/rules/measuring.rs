@@ -12,21 +12,22 @@ use crate::api::duration::after;
 use crate::api::names::CREDENTIALS_ANNOTATION;
 use crate::api::{AnalysisStep, FieldError};
 use crate::ids::{AgentKey, RolloutId};
+use crate::measurement::error::MeasurementError;
+use crate::measurement::records::{MetricRecord, TakenMeasurement, TemplateVersion};
+use crate::measurement::request::{
+    AnalysisRun, ConversationRequest, MeasuredQuantity, MeasurementRequest, MeasurementTarget, UpcomingMeasurement,
+};
 use crate::object::Object;
 use crate::rollout::facts::Fact;
 use crate::rollout::input::context::AgentContext;
-use crate::rollout::input::measurement::{
-    AnalysisRun, ConversationRequest, MeasuredQuantity, MeasurementRequest, MeasurementTarget, UpcomingMeasurement,
-};
 use crate::rollout::input::serving::Serving;
 use crate::rollout::input::version::AgentVersion;
+use crate::rollout::rules::conversations::conversation_request;
 use crate::rollout::rules::judging::{JudgedValue, MeasuredVersions, judge};
 use crate::rollout::rules::step_selection::StepSelection;
 use crate::rollout::rules::waiting::{Wait, WaitReason};
 use crate::rollout::rules::waivers;
 use crate::rollout::state::AnalysisProblem;
-use crate::rollout::state::measurement_error::MeasurementError;
-use crate::rollout::state::measurements::{MetricRecord, TakenMeasurement, TemplateVersion};
 use crate::rollout::state::side_records::{MetricRecords, SideRecord};
 use crate::text::has_same_words;
 
@@ -175,7 +176,7 @@ impl<'a> Measuring<'a> {
             let ask = |query: &MetricQuery| next.quantity(query, now);
             let of_candidate = match metric.query.conversation() {
                 // If the request cannot be built, `find_template` has already reported the error.
-                Some(query) => ConversationRequest::new(self.agent, metric, query, before)
+                Some(query) => conversation_request(self.agent, metric, query, before)
                     .ok()
                     .map(|request| ConversationRequest {
                         overdue_before: self.overdue_before(),
@@ -320,7 +321,7 @@ pub(super) fn find_template<'a>(agent: &'a AgentContext<'_>, step: &AnalysisStep
     }
     let mut version = TemplateVersion::of(template);
     for (metric, query) in metrics.iter().filter_map(|metric| Some((metric, metric.query.conversation()?))) {
-        let request = ConversationRequest::new(agent, metric, query, None);
+        let request = conversation_request(agent, metric, query, None);
         if let Some(tests) = request.map_err(|why| format!("{}: {why}", metric.name))?.config_map {
             version = version.with(tests.at("/data"));
         }

@@ -3,9 +3,9 @@
 use jiff::Timestamp;
 
 use crate::decision::RollbackReason;
+use crate::measurement::request::{MeasurementRequest, UpcomingMeasurement};
 use crate::rollout::facts::Fact;
 use crate::rollout::input::context::AgentContext;
-use crate::rollout::input::measurement::{MeasurementRequest, UpcomingMeasurement};
 use crate::rollout::rules::waiting::{Wait, WaitReason};
 use crate::rollout::state::PodProgress;
 use crate::rollout::state::active::{ActiveRollout, Phase, StepProgress};

@@ -9,8 +9,9 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::api::Step;
 use crate::api::duration::{after, elapsed};
-use crate::decision::{MetricSummary, RollbackReason};
+use crate::decision::RollbackReason;
 use crate::ids::{CommitSha, Weight};
+use crate::measurement::summary::MetricSummary;
 use crate::object::ObjectKey;
 use crate::rollout::facts::Fact;
 use crate::rollout::input::context::AgentContext;

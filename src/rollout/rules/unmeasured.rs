@@ -13,9 +13,9 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::api::duration::after;
 use crate::ids::Weight;
+use crate::measurement::error::MeasurementError;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::state::active::Phase;
-use crate::rollout::state::measurement_error::MeasurementError;
 use crate::rollout::state::pods::Unmeasured;
 use crate::rollout::state::recorded::RolloutState;
 

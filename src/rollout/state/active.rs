@@ -8,10 +8,11 @@ use serde_json::Value;
 
 use crate::api::duration::after;
 use crate::api::{Step, Version};
-use crate::decision::{AnalysisPlace, MetricSummary, RollbackReason};
+use crate::decision::RollbackReason;
 use crate::ids::{CommitSha, Digest, RolloutId, Weight};
+use crate::measurement::records::{MetricRecord, TakenMeasurement, TemplateVersion};
+use crate::measurement::summary::{AnalysisPlace, MetricSummary};
 use crate::rollout::state::candidates::CandidateVersion;
-use crate::rollout::state::measurements::{MetricRecord, TakenMeasurement, TemplateVersion};
 use crate::rollout::state::routing::Routing;
 
 /// The maximum number of metrics whose measurements a rollout remembers for the commit message.

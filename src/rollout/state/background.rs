@@ -6,8 +6,8 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::ids::Weight;
+use crate::measurement::records::{MetricRecord, TemplateVersion};
 use crate::rollout::state::AnalysisProblem;
-use crate::rollout::state::measurements::{MetricRecord, TemplateVersion};
 use crate::rollout::state::side_records::MetricRecords;
 
 /// The measurements of the background analysis of a rollout.

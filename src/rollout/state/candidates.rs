@@ -6,12 +6,13 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::failure::Explanation;
-use super::format::is_default;
 use crate::api::version::title::is_vague;
 use crate::api::waiver::WaivedTests;
 use crate::api::workload::RolloutMode;
-use crate::decision::{MetricSummary, RollbackReason};
+use crate::decision::RollbackReason;
+use crate::defaults::is_default;
 use crate::ids::{AgentKey, CommitSha, Digest, RolloutId};
+use crate::measurement::summary::MetricSummary;
 use crate::text::{counted, one_line, shorten, without_controls};
 
 /// Git's convention for the length of a subject.

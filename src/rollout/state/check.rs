@@ -3,8 +3,8 @@
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::measurement_error::MeasurementError;
 use crate::ids::Digest;
+use crate::measurement::error::MeasurementError;
 
 /// Why the running version gets the test conversations of the steps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

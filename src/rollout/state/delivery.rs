@@ -9,12 +9,12 @@ use serde::{Deserialize, Serialize};
 
 use super::candidates::RejectedCandidate;
 use super::followed::DeployRecord;
-use super::format::is_default;
 use super::recorded::RolloutState;
 use crate::api::deploy_tool::ProblemState;
 use crate::api::names::REVISION_ANNOTATION;
 use crate::api::version::Version;
 use crate::api::workload::ReleaseStamp;
+use crate::defaults::is_default;
 use crate::ids::{CommitSha, Digest, RolloutId};
 
 /// `status.followed.delivery` of an AgentRollout.

@@ -3,10 +3,10 @@
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::cases::StableResult;
 use super::restart::RestartId;
 use crate::api::waiver::WaivedTests;
 use crate::decision::RollbackReason;
+use crate::measurement::cases::StableResult;
 
 /// `status.pods.failure` of an AgentRollout. No step runs while it exists.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -24,10 +24,10 @@ use serde::{Deserialize, Serialize};
 
 use super::candidates::RejectedCandidate;
 use super::delivery::DeliveryRecord;
-use super::format::is_default;
 use super::recorded::RolloutState;
 use super::replaced::{ChangedTests, ReplacedRelease};
 use crate::api::workload::RolloutMode;
+use crate::defaults::is_default;
 use crate::ids::{CommitSha, Digest};
 
 /// `status.followed` of an AgentRollout.

@@ -1,14 +1,10 @@
-//! The version of the stored format, and serde helpers for the fields of the state.
+//! The version of the stored format, and the order of its keys.
 
 use serde::{Serialize, Serializer};
 use serde_json::json;
 
 /// The format of the state and of the status branch. [`stored`](crate::stored) migrates earlier ones.
 pub const FORMAT_VERSION: u64 = 2;
-
-pub(super) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
-    *value == T::default()
-}
 
 /// Keeps the order that the status branch has, so that an upgrade rewrites no file there.
 pub(super) fn with_sorted_keys<S: Serializer>(value: &impl Serialize, to: S) -> Result<S::Ok, S::Error> {

@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::format::is_default;
 use super::restart::RestartId;
 use crate::api::Version;
 use crate::api::workload::ReleaseStamp;
 use crate::api::workload::{ImagePins, helper_tags};
+use crate::defaults::is_default;
 use crate::ids::Digest;
 
 /// `status.pods.images` of an AgentRollout.

@@ -6,12 +6,12 @@ use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::api::duration::elapsed;
+use crate::defaults::is_default;
+use crate::measurement::error::MeasurementError;
 use crate::rollout::state::check::{CheckCause, CheckRecord};
 use crate::rollout::state::failure::{HeldFailure, StandIn};
-use crate::rollout::state::format::is_default;
 use crate::rollout::state::images::ImageRecord;
 use crate::rollout::state::left_revert::LeftRevert;
-use crate::rollout::state::measurement_error::MeasurementError;
 use crate::rollout::state::release_check::ReleaseCheck;
 use crate::rollout::state::replaced::KeptVersion;
 use crate::rollout::state::restart::OriginalIdentity;

@@ -9,14 +9,16 @@ use serde_json::{Value, json};
 use super::active::{ActiveRollout, Phase, PhaseName, StepPosition};
 use super::background::BackgroundProgress;
 use super::followed::DeployRecord;
-use super::format::{FORMAT_VERSION, is_default, with_sorted_keys};
+use super::format::{FORMAT_VERSION, with_sorted_keys};
 use super::known_versions::ProvenVersion;
 use super::pods::PodRecord;
 use super::routing::{RouteRecord, Routing};
 use super::untold::UntoldOutcome;
 use super::{ObservedRoutes, ReplacedLoadBalancer, RolloutResult, StableVersion};
-use crate::decision::{AnalysisPlace, MetricSummary, RollbackReason};
+use crate::decision::RollbackReason;
+use crate::defaults::is_default;
 use crate::ids::{CommitSha, Digest, RolloutId};
+use crate::measurement::summary::{AnalysisPlace, MetricSummary};
 use crate::object::Object;
 use crate::rollout::state::candidates::{Promotion, RejectedCandidate};
 

@@ -7,11 +7,11 @@ use serde::{Deserialize, Serialize};
 
 use super::check::CheckRecord;
 use super::delivery::ChangeState;
-use super::format::is_default;
 use super::recorded::RolloutState;
 use crate::api::Version;
 use crate::api::analysis::responses::RememberedResponses;
 use crate::api::workload::RolloutMode;
+use crate::defaults::is_default;
 use crate::ids::CommitSha;
 use crate::object::Object;
 

@@ -5,11 +5,11 @@
 
 use crate::api::analysis::verdict::comparison::{PairCounts, STABLE_SUFFIX};
 use crate::ids::MetricValue;
-use crate::rollout::state::cases::StableResult;
-use crate::rollout::state::confirmation::Confirmation;
+use crate::measurement::cases::StableResult;
+use crate::measurement::confirmation::Confirmation;
+use crate::measurement::pairwise::PairwiseResult;
+use crate::measurement::records::MetricRecord;
 use crate::rollout::state::failure::FailureEvidence;
-use crate::rollout::state::measurements::MetricRecord;
-use crate::rollout::state::pairwise::PairwiseResult;
 
 /// A record beside that of a metric.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

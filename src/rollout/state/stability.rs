@@ -7,7 +7,7 @@ use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::api::duration::after;
-use crate::rollout::state::format::is_default;
+use crate::defaults::is_default;
 use crate::text::counted;
 use crate::workload::AgentSide;
 

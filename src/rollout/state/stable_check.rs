@@ -4,6 +4,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::ids::Digest;
+use crate::measurement::cases::SuspectCase;
 
 /// `status.pods.stableCheck` of an AgentRollout: the last question to stable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,16 +21,6 @@ pub struct StableCheck {
     /// The last suspect that stable was asked about.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub suspect: Option<SuspectCase>,
-}
-
-/// A case in which stable has given only server errors.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SuspectCase {
-    pub metric: String,
-    pub name: String,
-    /// A case that stable has answered, which tells a partial outage from a total one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub control: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,8 +4,8 @@ use super::*;
 use crate::api::analysis::several_series::SeveralSeries;
 use crate::decision::{RollbackReason, commit_message};
 use crate::ids::{ClusterName, MetricValue};
+use crate::measurement::request::{MeasuredQuantity, MeasuredValue, Measurement};
 use crate::report::status::AgentStatus;
-use crate::rollout::input::measurement::{MeasuredQuantity, MeasuredValue, Measurement};
 use crate::rollout::state::active::Phase;
 use crate::rollout::status::report::RolloutReport;
 

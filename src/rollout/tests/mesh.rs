@@ -8,9 +8,9 @@ use serde_json::{Value, json};
 use super::Bench;
 use crate::decision::{Outcome, RollbackReason};
 use crate::ids::MetricValue;
+use crate::measurement::request::{MeasuredValue, Measurement};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::rollout::facts::Fact;
-use crate::rollout::{MeasuredValue, Measurement};
 use crate::workload::MeshUse;
 
 const STEPS: [&str; 4] = [r#"{"setWeight": 10}"#, r#"{"pause": {}}"#, r#"{"setWeight": 50}"#, r#"{"setWeight": 100}"#];

@@ -34,7 +34,7 @@ use std::sync::Arc;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
-use crate::cluster::simulated::managed_fields;
+use crate::api::field_ownership::field_set::managed_fields;
 use crate::decision::Decision;
 use crate::ids::CommitSha;
 use crate::object::{Apply, Kind, Object, ObjectKey, Part};

@@ -5,11 +5,11 @@ use serde_json::{Value, json};
 use crate::api::deploy_tool::DeployTool;
 use crate::api::inherited::{has_app_metadata, show_in_argo_cd, with_app_metadata};
 use crate::api::names::{APPLIED_ANNOTATION, RETIRED_ANNOTATION, TRACK_LABEL};
+use crate::api::pods::needs_controller;
 use crate::api::workload::deployment_keys;
 use crate::apply::owned_fields;
 use crate::object::{FieldManager, Kind, Object, Part};
 use crate::rollout::input::context::AgentContext;
-use crate::rollout::input::pod::needs_controller;
 use crate::workload::AgentSide;
 
 /// An `object` of the agent, with the metadata that it inherits from the live app.

@@ -1,10 +1,10 @@
 //! Restarts the candidate's pods, as `kubectl rollout restart` does.
 
 use crate::api::names::{RESTARTED_AT_ANNOTATION, candidate_deployment};
+use crate::api::pods::{created, time};
 use crate::api::workload::stable_name;
 use crate::object::{Kind, Object};
 use crate::rollout::input::context::AgentContext;
-use crate::rollout::input::pod::{created, time};
 
 /// The candidate restarts with stable, for example after a rotated key, and for readiness gates.
 pub(super) fn annotate_restart(agent: &AgentContext<'_>, candidate: &mut Object) {

@@ -8,8 +8,8 @@ use crate::api::{Step, SuccessCondition};
 use crate::cluster::ClusterError;
 use crate::decision::RollbackReason;
 use crate::ids::{AgentKey, RolloutId, Weight};
+use crate::measurement::records::TakenMeasurement;
 use crate::object::ObjectKey;
-use crate::rollout::state::measurements::TakenMeasurement;
 use crate::rollout::{Awaited, StepPosition};
 use crate::telemetry::Metrics;
 

@@ -7,13 +7,13 @@ use askama::Template;
 use super::StateBadge;
 use crate::api::analysis::pairwise::PairOutcome;
 use crate::characters::with_visible_blanks;
-use crate::report::change::{WordRun, diff_words};
-use crate::rollout::state::cases::{QuotedAnswers, StableResult};
-use crate::rollout::state::measurements::MetricRecord;
-use crate::rollout::state::pairwise::PairwiseResult;
-use crate::rollout::state::transcript::{
+use crate::measurement::cases::{QuotedAnswers, StableResult};
+use crate::measurement::pairwise::PairwiseResult;
+use crate::measurement::records::MetricRecord;
+use crate::measurement::transcript::{
     CaseGroup, CaseTranscript, PairVerdict, SimulatedTurn, TranscriptReply, VersionTranscript, printable,
 };
+use crate::report::change::{WordRun, diff_words};
 
 /// How many cases are unfolded at first.
 const MAX_OPEN: usize = 5;

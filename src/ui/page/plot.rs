@@ -3,10 +3,10 @@
 use jiff::Timestamp;
 
 use crate::api::{Evidence, Standing, SuccessCondition};
-use crate::decision::AnalysisPlace;
+use crate::measurement::records::{MetricRecord, TakenMeasurement};
+use crate::measurement::summary::AnalysisPlace;
 use crate::report::history::MetricHistory;
 use crate::report::view::AgentView;
-use crate::rollout::state::measurements::{MetricRecord, TakenMeasurement};
 use crate::ui::page::StateBadge;
 
 /// The area of the values in the picture. `plot.html` has the same numbers.

@@ -2,7 +2,7 @@
 
 use askama::Template;
 
-use crate::rollout::state::response_changes::{ChangeRow, ResponseChanges};
+use crate::measurement::response_changes::{ChangeRow, ResponseChanges};
 
 #[derive(Template)]
 #[template(path = "responses.html")]

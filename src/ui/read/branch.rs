@@ -8,7 +8,8 @@ use jiff::Timestamp;
 use serde::de::DeserializeOwned;
 
 use crate::chain::Chain;
-use crate::git::{CommitInfo, Repository, RepositoryError, Snapshot};
+use crate::commit::CommitInfo;
+use crate::git::{Repository, RepositoryError, Snapshot};
 use crate::ids::{AgentKey, BlobId, BranchName, CommitSha, SourceName, TreePath};
 use crate::report::applied::SourceRecord;
 use crate::report::history::RolloutHistory;

@@ -91,7 +91,7 @@ fn the_deployments_of_the_first_release_are_recognized() {
     let hashes = [with_tools, without_volumes, a2a].map(|fixture| {
         let agent = Object::from_value(fixture.agent.clone()).unwrap();
         [AgentSide::Stable, AgentSide::Candidate]
-            .map(|side| crate::apply::hash_of(earlier_deployments(&agent, &fixture.deployment(side)).last().unwrap()))
+            .map(|side| hash_without_replicas(earlier_deployments(&agent, &fixture.deployment(side)).pop().unwrap()))
     });
     assert_eq!(
         hashes,
@@ -101,4 +101,11 @@ fn the_deployments_of_the_first_release_are_recognized() {
             ["6685c5757dfa4aec", "935bb2358b864b6d"]
         ]
     );
+}
+
+/// The hash that a live Deployment has in its annotation.
+fn hash_without_replicas(deployment: Object) -> String {
+    let mut deployment = deployment.into_value();
+    deployment["spec"].as_object_mut().unwrap().remove("replicas");
+    crate::object::short_hash(deployment.to_string().as_bytes())
 }

@@ -9,8 +9,8 @@ use serde_json::Value;
 use serin::clock::Clock as _;
 use serin::cluster::simulated::{PodBehaviour, SimulatedCluster};
 use serin::ids::{BranchName, CommitSha, MetricValue, TreePath};
+use serin::measurement::request::MeasuredValue;
 use serin::object::{Kind, ObjectKey};
-use serin::rollout::MeasuredValue;
 use serin::settings::SourceOptions;
 use serin::simulation::Simulation;
 

@@ -8,8 +8,8 @@ use serin::cluster::simulated::SimulatedCluster;
 use serin::git::simulated::LoggedCommit;
 use serin::ids::MetricValue;
 use serin::measure::SimulatedMetrics;
+use serin::measurement::request::MeasuredValue;
 use serin::object::Object;
-use serin::rollout::MeasuredValue;
 
 use super::desired::{NAMES, WRONG};
 use super::faults::SharedFaults;

@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 use serin::cluster::simulated::{ClusterFault, PodBehaviour, PodView, SimulatedCluster};
 use serin::ids::{MetricValue, TreePath, Uid};
 use serin::manifest::{KindRule, Rules};
+use serin::measurement::request::MeasuredValue;
 use serin::object::{Kind, Object, ObjectKey};
-use serin::rollout::MeasuredValue;
 use serin::settings::SourceOptions;
 use serin::simulation::Simulation;
 

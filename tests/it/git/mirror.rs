@@ -7,10 +7,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use futures::{FutureExt as _, StreamExt as _};
+use serin::commit::SkippedEntry;
 use serin::git::mirror::{Mirror, MirrorSettings};
 use serin::git::{
     Access, Author, NetworkLimits, NewCommit, Publication, PublishOutcome, Repository, RepositoryError, Revision,
-    SkippedEntry,
 };
 use serin::ids::{BranchName, CommitSha, TreePath};
 

@@ -8,10 +8,11 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use serin::commit::RequestText;
 use serin::git::{Access, RepoAddress, SecretLocation};
 use serin::git_host::{
     CommitState, CommitStatus, GITEA, GITHUB, GITLAB, GitHost, GitHubApp, HostFault, HostProgram, HostSettings,
-    MergeMethod, RequestState, RequestText,
+    MergeMethod, RequestState,
 };
 use serin::ids::{BranchName, CommitSha};
 

@@ -20,12 +20,12 @@ use serde_json::Value;
 use serin::clock::Clock;
 use serin::cluster::simulated::PodBehaviour;
 use serin::ids::{AgentKey, BranchName, MetricValue, TreePath};
+use serin::measurement::request::MeasuredValue;
 use serin::object::{Kind, ObjectKey};
 use serin::report::RolloutHistory;
-use serin::rollout::{MeasuredValue, RolloutState};
+use serin::rollout::RolloutState;
 use serin::settings::SourceOptions;
 use serin::simulation::Simulation;
-use serin::status_branch;
 use sha2::{Digest as _, Sha256};
 
 use crate::cli::program::serin;

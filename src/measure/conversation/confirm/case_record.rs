@@ -5,9 +5,9 @@ use crate::api::analysis::confirm::{CaseFinding, CaseTries, MAX_TRIES};
 use crate::api::analysis::conversation::TestCase;
 use crate::measure::conversation::CaseAttempt;
 use crate::measure::conversation::throttling::{LastResponse, RequestCounts};
-use crate::rollout::state::cases::{FailedCase, StableResult};
-use crate::rollout::state::confirmation::ConfirmedCase;
-use crate::rollout::state::transcript::CaseTranscript;
+use crate::measurement::cases::{FailedCase, StableResult};
+use crate::measurement::confirmation::ConfirmedCase;
+use crate::measurement::transcript::CaseTranscript;
 use crate::text::without_controls;
 
 /// What one version has made of one try.

@@ -26,11 +26,11 @@ use crate::measure::conversation::{
     CASES_PER_REFUSAL, CaseResult, FailedAnswers, JudgedPair, MISSES_IF_DOWN, MissingEvidence,
 };
 use crate::measure::no_value::NoValue;
-use crate::rollout::input::measurement::{MeasuredDetails, MeasuredValue};
-use crate::rollout::state::cases::TestedCases;
-use crate::rollout::state::confirmation::{Confirmation, ConfirmedCase};
-use crate::rollout::state::measurement_error::MeasurementError;
-use crate::rollout::state::measurements::MAX_FAILED_CASES;
+use crate::measurement::cases::TestedCases;
+use crate::measurement::confirmation::{Confirmation, ConfirmedCase};
+use crate::measurement::error::MeasurementError;
+use crate::measurement::records::MAX_FAILED_CASES;
+use crate::measurement::request::{MeasuredDetails, MeasuredValue};
 use crate::text::{counted, inert};
 use crate::workload::AgentSide;
 

@@ -14,7 +14,7 @@ use crate::api::analysis::responses::{
     ConfirmedLoss, Loss, LossClue, MIN_CASES, PartKind, RememberedResponses, ResponsePart,
 };
 use crate::measure::conversation::TextDigest;
-use crate::rollout::state::response_changes::{ComparedResponses, ResponseChanges};
+use crate::measurement::response_changes::{ComparedResponses, ResponseChanges};
 
 /// Each loss gets the significance level of one case in a metric with this many cases.
 const SHARES_OF_RISK: usize = 20;

@@ -9,9 +9,9 @@ use crate::api::analysis::conversation::TestCase;
 use crate::api::analysis::responses::{ConfirmedLoss, Loss};
 use crate::measure::conversation::{CaseResult, FailedAnswers};
 use crate::measure::no_value::NoValue;
-use crate::rollout::state::cases::{FailedCase, StableResult};
-use crate::rollout::state::confirmation::ConfirmedCase;
-use crate::rollout::state::transcript::CaseTranscript;
+use crate::measurement::cases::{FailedCase, StableResult};
+use crate::measurement::confirmation::ConfirmedCase;
+use crate::measurement::transcript::CaseTranscript;
 
 /// The loss that fails this measurement.
 pub(super) struct FoundLoss {

@@ -38,7 +38,7 @@ use crate::api::analysis::conversation::TestCase;
 use crate::api::analysis::responses::Loss;
 use crate::measure::no_value::NoValue;
 use crate::measure::{Observation, Places};
-use crate::rollout::state::pairwise::PairwiseResult;
+use crate::measurement::pairwise::PairwiseResult;
 use crate::text::inert;
 use burst::OtherFindings;
 pub use burst::{ErrorBursts, OUTAGE_WAIT};

@@ -11,7 +11,7 @@ use crate::measure::conversation::batch::draw;
 use crate::measure::conversation::cache_marks::STILL_CACHED;
 use crate::measure::conversation::{CaseResult, CaseRunner, Comparison};
 use crate::measure::no_value::NoValue;
-use crate::rollout::input::measurement::MeasuredDetails;
+use crate::measurement::request::MeasuredDetails;
 use crate::workload::AgentSide;
 
 impl ConfirmedRun<'_> {

@@ -4,7 +4,7 @@ use AgentHealth::{Degraded, Healthy, Invalid};
 
 use super::takeover::{answer, with_port};
 use super::*;
-use crate::rollout::input::measurement::StableReply;
+use crate::measurement::request::StableReply;
 
 const SERVES: &str = "the failed candidate serves in its place";
 

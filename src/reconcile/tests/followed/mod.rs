@@ -44,7 +44,7 @@ use super::conversations::template;
 use super::workload_ref::{SERVICE, deployment, empty, prompt, referring};
 use super::*;
 use crate::api::names::{RESTARTED_AT_ANNOTATION, REVISION_ANNOTATION};
-use crate::rollout::input::measurement::MeasuredQuantity;
+use crate::measurement::request::MeasuredQuantity;
 use crate::workload::AgentSide;
 
 const VALUES: &str = "app/values.yaml";

@@ -2,7 +2,7 @@
 
 use super::takeover::answer;
 use super::*;
-use crate::rollout::input::measurement::StableReply;
+use crate::measurement::request::StableReply;
 use crate::simulation::timeline::Timeline;
 
 type Action = (&'static str, fn(&mut AgentTest));

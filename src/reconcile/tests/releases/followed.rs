@@ -3,8 +3,8 @@
 use super::*;
 use crate::api::names::{ABORT_ANNOTATION, RESTARTED_AT_ANNOTATION, REVISION_ANNOTATION, SUSPEND_ANNOTATION};
 use crate::api::switches::SWITCHES;
+use crate::measurement::pairwise::PairwiseResult;
 use crate::reconcile::tests::conversations::template;
-use crate::rollout::state::pairwise::PairwiseResult;
 use crate::rollout::state::recorded::RolloutState;
 use crate::workload::AgentSide;
 

@@ -3,8 +3,9 @@
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::{Pod, PodState, needs_controller};
+use super::{Pod, PodState};
 use crate::api::names::TRACK_LABEL;
+use crate::api::pods::needs_controller;
 use crate::object::Object;
 
 pub fn at(second: i64) -> Timestamp {

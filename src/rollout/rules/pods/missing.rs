@@ -4,11 +4,12 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::api::conditions::{ConditionType, Reason};
 use crate::api::duration::{after, elapsed};
+use crate::api::pods::{time, why_failing};
 use crate::api::version::without_pod_values;
 use crate::api::workload::stable_name;
 use crate::object::{Kind, Object};
 use crate::rollout::input::context::AgentContext;
-use crate::rollout::input::pod::{Pod, PodState, time, why_failing};
+use crate::rollout::input::pod::{Pod, PodState};
 use crate::rollout::state::pods::PodRecord;
 use crate::rollout::state::stability::with_restarts;
 use crate::text::{has_same_words, one_line, shorten};

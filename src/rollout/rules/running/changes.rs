@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use jiff::{SignedDuration, Timestamp};
 
 use super::check::CheckTests;
+use crate::api::pods::time;
 use crate::api::siblings::template_digest;
 use crate::api::version::content::digest_of;
 use crate::api::workload::{RestartMarkers, images_of};
 use crate::object::{Object, short_hash};
 use crate::rollout::input::app::{AppWorkload, AppWorkloads};
 use crate::rollout::input::context::AgentContext;
-use crate::rollout::input::pod::time;
 use crate::rollout::state::active::{ActiveRollout, Phase};
 use crate::rollout::state::check::{CheckCause, CheckRecord};
 use crate::rollout::state::recorded::RolloutState;

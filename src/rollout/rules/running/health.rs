@@ -2,10 +2,10 @@
 
 use super::probe::{self, stable_pods, time_of_message};
 use super::schedule::TestTime;
+use crate::measurement::cases::StableResult;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::serving::StableHealth;
 use crate::rollout::rules::pods::room;
-use crate::rollout::state::cases::StableResult;
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::stable_check::{StableCheck, StableFinding};
 use crate::workload::AgentSide;

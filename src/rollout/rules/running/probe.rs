@@ -8,8 +8,9 @@ use super::schedule::{MessageOccasion, NextVersion, TestTime, TestedPods, has_co
 use crate::api::analysis::Metric;
 use crate::api::duration::elapsed;
 use crate::api::{Pause, Step};
+use crate::measurement::cases::SuspectCase;
+use crate::measurement::request::{ConversationPurpose, StableReply};
 use crate::rollout::input::context::AgentContext;
-use crate::rollout::input::measurement::{ConversationPurpose, StableReply};
 use crate::rollout::input::pod::{Pod, PodState};
 use crate::rollout::rules::conversations::{StableQuestion, is_test};
 use crate::rollout::rules::measuring::find_template;
@@ -18,7 +19,7 @@ use crate::rollout::rules::waiting::WaitReason;
 use crate::rollout::state::active::{ActiveRollout, Phase};
 use crate::rollout::state::check::CheckOutcome;
 use crate::rollout::state::recorded::RolloutState;
-use crate::rollout::state::stable_check::{StableCheck, StableFinding, SuspectCase};
+use crate::rollout::state::stable_check::{StableCheck, StableFinding};
 use crate::workload::AgentSide;
 
 /// If a vendor fails the requests of both versions at random, one check in 256 is wrong at worst.

@@ -9,13 +9,13 @@ use crate::api::analysis::confirm::CaseFinding;
 use crate::api::analysis::conversation::TestCase;
 use crate::api::analysis::conversation::recorded::fit_to_protocol;
 use crate::manifest::read_cases;
+use crate::measurement::confirmation::Confirmation;
 use crate::rollout::facts::Fact;
 use crate::rollout::input::context::AgentContext;
-use crate::rollout::input::measurement::ConversationRequest;
+use crate::rollout::rules::conversations::conversation_request;
 use crate::rollout::rules::outcome::Transition;
 use crate::rollout::rules::waivers;
 use crate::rollout::state::check::CheckCause;
-use crate::rollout::state::confirmation::Confirmation;
 use crate::rollout::state::unguarded::UnguardedCases;
 use crate::text::without_controls;
 
@@ -95,7 +95,7 @@ impl CaseEvidence<'_> {
 /// The cases whose failure a rollout ignores if stable shares it.
 fn excusable_cases(agent: &AgentContext<'_>, metric: &Metric) -> Vec<TestCase> {
     let Some(query) = metric.query.conversation() else { return Vec::new() };
-    let Ok(request) = ConversationRequest::new(agent, metric, query, None) else { return Vec::new() };
+    let Ok(request) = conversation_request(agent, metric, query, None) else { return Vec::new() };
     let is_repeated = query.confirms() || request.runs_alone() && query.confirm.is_none();
     let mut cases = read_cases(query, request.config_map.as_deref()).unwrap_or_default();
     // The ID of a case depends on the message that is sent.

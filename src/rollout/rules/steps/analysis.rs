@@ -15,11 +15,13 @@ use crate::api::analysis::Metric;
 use crate::api::analysis::several_series::SeveralSeries;
 use crate::api::duration::after;
 use crate::api::names::resume_value;
-use crate::decision::{AnalysisPlace, MetricSummary, RollbackReason};
+use crate::decision::RollbackReason;
+use crate::measurement::records::{MetricRecord, TemplateVersion};
+use crate::measurement::request::AnalysisRun;
+use crate::measurement::summary::{AnalysisPlace, MetricSummary};
 use crate::object::Object;
 use crate::rollout::facts::Fact;
 use crate::rollout::input::context::AgentContext;
-use crate::rollout::input::measurement::AnalysisRun;
 use crate::rollout::rules::measuring::{
     FoundTemplate, MIN_INTERVAL, Measuring, NextMeasurement, RETRY, Reading, find_template, new_record,
 };
@@ -29,7 +31,6 @@ use crate::rollout::rules::waiting::{Wait, WaitReason};
 use crate::rollout::rules::{explaining, judging};
 use crate::rollout::state::active::{ActiveRollout, AnalysisProgress, StepProgress};
 use crate::rollout::state::failure::FailureEvidence;
-use crate::rollout::state::measurements::{MetricRecord, TemplateVersion};
 use crate::rollout::state::side_records::MetricRecords;
 use crate::workload::AgentSide;
 

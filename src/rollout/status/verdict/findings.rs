@@ -4,6 +4,7 @@ use serde::Deserialize as _;
 
 use super::{ReleaseFinding, VerdictCause};
 use crate::api::conditions::{ConditionType, Reason};
+use crate::measurement::error::MeasurementError;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployed::{DeployUpdate, ReleaseId, VersionOrigin};
 use crate::rollout::input::pod::PodState;
@@ -15,7 +16,6 @@ use crate::rollout::rules::restarts;
 use crate::rollout::rules::running::is_message_pending;
 use crate::rollout::rules::waiting::WaitReason;
 use crate::rollout::state::active::Phase;
-use crate::rollout::state::measurement_error::MeasurementError;
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::status::conditions::{AgentConditions, why_not_synced};
 use crate::rollout::status::revert::reverting;

@@ -42,7 +42,7 @@ pub(super) async fn read(
         let Some(before) = tree.find_content(commit, &config_map.before).await? else { return Ok(None) };
         let Some(after) = tree.find_content(commit, &config_map.after).await? else { return Ok(None) };
         change = blocking(move || {
-            change.add_config_map(&before, &after);
+            texts::add_config_map(&mut change, &before, &after);
             change
         })
         .await;
@@ -67,7 +67,7 @@ async fn of_commit(
     }
     let compare = move || {
         let mut change = VersionChange::default();
-        change.add_commit(&changes, &edited);
+        texts::add_commit(&mut change, &changes, &edited);
         change
     };
     Ok(Some(blocking(compare).await))

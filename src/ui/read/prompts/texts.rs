@@ -54,19 +54,17 @@ impl EditedConfigMap {
     }
 }
 
-impl VersionChange {
-    /// Adds the prompts that differ between two manifests of a ConfigMap.
-    pub fn add_config_map(&mut self, before: &Object, after: &Object) {
-        self.add(&in_config_map(&before.clone().into_value()), &in_config_map(&after.clone().into_value()));
-    }
+/// Adds the prompts that differ between two manifests of a ConfigMap.
+pub fn add_config_map(change: &mut VersionChange, before: &Object, after: &Object) {
+    change.add(&in_config_map(&before.clone().into_value()), &in_config_map(&after.clone().into_value()));
+}
 
-    /// Adds the prompts that a `commit` changes in the files behind the `edited` ConfigMaps.
-    pub fn add_commit(&mut self, commit: &PathCommit, edited: &[EditedConfigMap]) {
-        let names = Vec::from_iter(edited.iter().map(EditedConfigMap::name));
-        for (file, FileChange { before, after }) in commit.files.iter().flatten() {
-            if !before.iter().chain(after).any(|text| is_encrypted(text)) {
-                self.add(&in_file(file, before, &names), &in_file(file, after, &names));
-            }
+/// Adds the prompts that a `commit` changes in the files behind the `edited` ConfigMaps.
+pub fn add_commit(change: &mut VersionChange, commit: &PathCommit, edited: &[EditedConfigMap]) {
+    let names = Vec::from_iter(edited.iter().map(EditedConfigMap::name));
+    for (file, FileChange { before, after }) in commit.files.iter().flatten() {
+        if !before.iter().chain(after).any(|text| is_encrypted(text)) {
+            change.add(&in_file(file, before, &names), &in_file(file, after, &names));
         }
     }
 }
@@ -176,7 +174,7 @@ mod tests {
             let texts = FileChange { before, after };
             let commit = PathCommit { commit: CommitSha::new("a"), files: Some([(TreePath::new(file), texts)].into()) };
             let mut change = VersionChange::default();
-            change.add_commit(&commit, &edited);
+            add_commit(&mut change, &commit, &edited);
             assert_eq!(String::from_iter(change.texts.into_iter().map(|text| text.name)), shown, "{text}");
         }
     }

@@ -2,9 +2,9 @@
 
 use std::ops::Range;
 
-use super::cases::QuotedAnswers;
-use super::transcript::{CaseTranscript, TranscriptReply, VersionTranscript};
 use crate::characters::with_visible_blanks;
+use crate::measurement::cases::QuotedAnswers;
+use crate::measurement::transcript::{CaseTranscript, TranscriptReply, VersionTranscript};
 use crate::text::{one_line, shorten, without_controls};
 
 /// How many characters of a message, an answer and a reason are quoted.

@@ -5,14 +5,14 @@ use std::fmt;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::cases::{MAX_NAMED, QuotedAnswers};
-use super::measurements::{MAX_FAILED_CASES, MetricRecord, TakenMeasurement};
 use crate::api::analysis::conversation::MAX_ALL_TURNS;
 use crate::api::analysis::pairwise::findings::{PairFindings, TieReason};
 use crate::api::analysis::pairwise::sequential::SequentialTest;
 use crate::api::analysis::pairwise::{PairOutcome, PairTally};
 use crate::api::{Evidence, Standing};
 use crate::ids::MetricValue;
+use crate::measurement::cases::{MAX_NAMED, QuotedAnswers};
+use crate::measurement::records::{MAX_FAILED_CASES, MetricRecord, TakenMeasurement};
 
 /// The condition of the record. No template can have it.
 pub const NOT_WORSE: &str = "not worse than stable";
@@ -121,7 +121,7 @@ impl PairwiseResult {
         MetricValue::new((score * 1e4).round() / 1e4).unwrap_or(MetricValue::ZERO)
     }
 
-    pub(super) fn without_answers(mut self) -> Self {
+    pub fn without_answers(mut self) -> Self {
         for case in &mut self.cases {
             case.answers = None;
         }

@@ -9,14 +9,14 @@ use serde_json::json;
 use crate::api::analysis::verdict::comparison::STABLE_SUFFIX;
 use crate::api::names::CREDENTIALS_ANNOTATION;
 use crate::api::{Evidence, Standing};
-use crate::decision::{AnalysisPlace, MetricSummary};
 use crate::ids::{MetricValue, Uid};
+use crate::measurement::cases::{FailedCase, TestedCases, name_cases};
+use crate::measurement::confirmation::Confirmation;
+use crate::measurement::pairwise::PairwiseResult;
+use crate::measurement::response_changes::ResponseChanges;
+use crate::measurement::summary::{AnalysisPlace, MetricSummary};
+use crate::measurement::transcript::CaseTranscript;
 use crate::object::{Object, short_hash};
-use crate::rollout::state::cases::{FailedCase, TestedCases, name_cases};
-use crate::rollout::state::confirmation::Confirmation;
-use crate::rollout::state::pairwise::PairwiseResult;
-use crate::rollout::state::response_changes::ResponseChanges;
-use crate::rollout::state::transcript::CaseTranscript;
 use crate::text::{inert, shorten};
 
 /// How many characters of a query are recorded. The template has all of it.

@@ -14,7 +14,7 @@ use crate::object::Kind;
 
 /// How two values of one field are merged.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) enum Merge {
+pub enum Merge {
     /// A map is merged field by field, a list is replaced as a whole.
     #[default]
     Default,
@@ -28,10 +28,10 @@ pub(super) enum Merge {
 
 /// The rule of a field, and the rules of the fields or items below it.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct FieldRule {
-    pub(super) merge: Merge,
-    pub(super) default: Option<Value>,
-    pub(super) fields: BTreeMap<String, Self>,
+pub struct FieldRule {
+    pub merge: Merge,
+    pub default: Option<Value>,
+    pub fields: BTreeMap<String, Self>,
     items: Option<Box<Self>>,
 }
 
@@ -39,7 +39,7 @@ static NO_RULE: FieldRule = FieldRule { merge: Merge::Default, default: None, fi
 
 impl FieldRule {
     /// The rules of the objects of a kind.
-    pub(super) fn of(kind: &Kind) -> &'static Self {
+    pub fn of(kind: &Kind) -> &'static Self {
         static KINDS: LazyLock<BTreeMap<Kind, FieldRule>> = LazyLock::new(|| {
             let schemas = crds::all().map(|(_, crd)| crds::schemas::<Value>(crd).expect("the embedded CRDs are valid"));
             let custom = schemas.into_iter().flatten().map(|(kind, schema)| (kind, FieldRule::of_schema(&schema)));
@@ -71,18 +71,18 @@ impl FieldRule {
     }
 
     /// The rule of a field below this one.
-    pub(super) fn field(&self, name: &str) -> &Self {
+    pub fn field(&self, name: &str) -> &Self {
         self.fields.get(name).unwrap_or(&NO_RULE)
     }
 
     /// The rule of an item of this list.
-    pub(super) fn item(&self) -> &Self {
+    pub fn item(&self) -> &Self {
         self.items.as_deref().unwrap_or(&NO_RULE)
     }
 }
 
 /// The keys of a list item as JSON. `None` if the item lacks one.
-pub(super) fn item_key(item: &Value, keys: &[String]) -> Option<String> {
+pub fn item_key(item: &Value, keys: &[String]) -> Option<String> {
     let value_of = |key: &str| match item.get(key) {
         None if key == "protocol" => Some("TCP".into()),
         value => value.cloned(),

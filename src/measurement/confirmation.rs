@@ -5,10 +5,10 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::cases::MAX_NAMED;
-use super::response_changes::ResponseChanges;
 use crate::api::analysis::confirm::{CaseFinding, CaseTries, ExcessMisses};
 use crate::api::analysis::responses::ConfirmedLoss;
+use crate::measurement::cases::MAX_NAMED;
+use crate::measurement::response_changes::ResponseChanges;
 use crate::text::counted;
 
 /// How many cases with the same finding a measurement names.

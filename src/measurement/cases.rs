@@ -4,12 +4,12 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::confirmation::Confirmation;
 use crate::ids::MetricValue;
+use crate::measurement::confirmation::Confirmation;
 use crate::text::counted;
 
 /// How many failed cases a message names.
-pub(super) const MAX_NAMED: usize = 3;
+pub const MAX_NAMED: usize = 3;
 
 /// The results of the conversations of one measurement.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -74,6 +74,16 @@ pub struct QuotedAnswers {
     pub judge: Option<String>,
 }
 
+/// A case in which stable has given only server errors.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SuspectCase {
+    pub metric: String,
+    pub name: String,
+    /// A case that stable has answered, which tells a partial outage from a total one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub control: Option<String>,
+}
+
 impl TestedCases {
     /// The share that has passed. `None` without a case.
     pub fn share(&self) -> Option<MetricValue> {
@@ -105,7 +115,7 @@ impl fmt::Display for FailedCase {
 }
 
 /// Names the first few cases.
-pub(super) fn name_cases<'a>(cases: impl Iterator<Item = &'a FailedCase>) -> impl Iterator<Item = String> {
+pub fn name_cases<'a>(cases: impl Iterator<Item = &'a FailedCase>) -> impl Iterator<Item = String> {
     let mut cases: Vec<&FailedCase> = cases.collect();
     cases.sort_by_key(|case| case.stable);
     cases.into_iter().take(MAX_NAMED).map(ToString::to_string)

@@ -4,8 +4,8 @@ use base64::Engine as _;
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use sha2::Sha256;
 
-use super::hook::*;
 use crate::git::Revision;
+use crate::git_host::hook::*;
 use crate::ids::{BranchName, CommitSha};
 
 fn secret() -> HookSecret {

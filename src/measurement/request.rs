@@ -11,18 +11,18 @@ use crate::api::analysis::conversation::{ChatProtocol, Pricing};
 use crate::api::analysis::responses::RememberedResponses;
 use crate::api::analysis::verdict::Samples;
 use crate::api::analysis::verdict::comparison::PairCounts;
+use crate::api::analysis::verdict::comparison::STABLE_SUFFIX;
 use crate::api::waiver::WaivedTests;
 use crate::api::{ConversationQuery, SuccessCondition, VerdictRule};
-use crate::decision::AnalysisPlace;
 use crate::ids::{AgentKey, MetricValue, RolloutId};
+use crate::measurement::cases::SuspectCase;
+use crate::measurement::cases::TestedCases;
+use crate::measurement::error::MeasurementError;
+use crate::measurement::pairwise::PairwiseResult;
+use crate::measurement::records::TemplateVersion;
+use crate::measurement::summary::AnalysisPlace;
+use crate::measurement::transcript::CaseTranscript;
 use crate::object::{Object, ObjectKey};
-use crate::rollout::state::cases::TestedCases;
-use crate::rollout::state::measurement_error::MeasurementError;
-use crate::rollout::state::measurements::TemplateVersion;
-use crate::rollout::state::pairwise::PairwiseResult;
-use crate::rollout::state::side_records::SideRecord;
-use crate::rollout::state::stable_check::SuspectCase;
-use crate::rollout::state::transcript::CaseTranscript;
 use crate::workload::AgentSide;
 
 /// Identifies a measurement. The engine ignores results for other targets.
@@ -39,7 +39,7 @@ pub struct MeasurementTarget {
 impl MeasurementTarget {
     /// The measurement of stable that this one is compared with.
     pub fn of_stable(&self) -> Self {
-        Self { metric: SideRecord::Stable.name(&self.metric), ..self.clone() }
+        Self { metric: format!("{}{STABLE_SUFFIX}", self.metric), ..self.clone() }
     }
 
     /// Whether a request for `other` replaces one for this target. The analyses in the background

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
 
-use super::field_rules::{FieldRule, Merge, item_key};
+use crate::api::field_ownership::field_rules::{FieldRule, Merge, item_key};
 use crate::object::{FieldManager, Object, Part, SERVER_METADATA};
 
 /// The `metadata.managedFields` of an object after one server-side apply of `applied` and no other
@@ -25,7 +25,7 @@ pub fn managed_fields(applied: &Object, manager: FieldManager, part: Part) -> Va
 
 /// One step of a field path.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum PathElement {
+pub enum PathElement {
     /// A field of a map: `f:`.
     Field(String),
     /// The item of a list with these keys, as JSON: `k:`.
@@ -36,20 +36,20 @@ pub(super) enum PathElement {
 
 /// A set of field paths.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct FieldSet {
+pub struct FieldSet {
     /// Whether the set contains the path of this node itself.
-    pub(super) is_member: bool,
-    pub(super) children: BTreeMap<PathElement, Self>,
+    pub is_member: bool,
+    pub children: BTreeMap<PathElement, Self>,
 }
 
 impl FieldSet {
     /// The set of a single path, which is the node itself.
-    pub(super) fn leaf() -> Self {
+    pub fn leaf() -> Self {
         Self { is_member: true, children: BTreeMap::new() }
     }
 
     /// The set as a `fieldsV1`.
-    pub(super) fn to_value(&self) -> Value {
+    pub fn to_value(&self) -> Value {
         let mut map = Map::new();
         if self.is_member && !self.children.is_empty() {
             map.insert(".".into(), json!({}));
@@ -66,7 +66,7 @@ impl FieldSet {
     }
 
     /// The set of a `fieldsV1`.
-    pub(super) fn read(fields: &Map<String, Value>) -> Self {
+    pub fn read(fields: &Map<String, Value>) -> Self {
         let mut set = Self { is_member: fields.is_empty(), children: BTreeMap::new() };
         for (name, below) in fields {
             let element = match name.split_once(':') {
@@ -84,7 +84,7 @@ impl FieldSet {
     }
 
     /// The fields that an apply of `object` owns afterwards.
-    pub(super) fn of_object(object: &Object, part: Part) -> Self {
+    pub fn of_object(object: &Object, part: Part) -> Self {
         let rules = FieldRule::of(&object.kind());
         let mut set = Self::default();
         for (name, value) in object.fields() {
@@ -103,7 +103,7 @@ impl FieldSet {
     }
 
     /// All fields at and below a value.
-    pub(super) fn of_value(value: &Value, rule: &FieldRule) -> Self {
+    pub fn of_value(value: &Value, rule: &FieldRule) -> Self {
         let mut set = Self::default();
         match (value, &rule.merge) {
             (Value::Object(map), merge) if *merge != Merge::Atomic && !map.is_empty() => {
@@ -127,12 +127,12 @@ impl FieldSet {
         set
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         !self.is_member && self.children.is_empty()
     }
 
     /// Puts a subset below one step, unless it is empty.
-    pub(super) fn insert_child(&mut self, element: PathElement, below: Self) {
+    pub fn insert_child(&mut self, element: PathElement, below: Self) {
         if !below.is_empty() {
             self.children.insert(element, below);
         }
@@ -140,7 +140,7 @@ impl FieldSet {
 
     /// All paths of both sets.
     #[must_use]
-    pub(super) fn union(mut self, other: &Self) -> Self {
+    pub fn union(mut self, other: &Self) -> Self {
         self.is_member |= other.is_member;
         for (element, below) in &other.children {
             let own = self.children.remove(element).unwrap_or_default();
@@ -150,13 +150,13 @@ impl FieldSet {
     }
 
     /// Removes the paths of `other`.
-    pub(super) fn remove(&mut self, other: &Self) {
+    pub fn remove(&mut self, other: &Self) {
         self.is_member &= !other.is_member;
         self.change_children_of(other, Self::remove);
     }
 
     /// Removes the paths at and below those of `other`.
-    pub(super) fn remove_below(&mut self, other: &Self) {
+    pub fn remove_below(&mut self, other: &Self) {
         if other.is_member {
             *self = Self::default();
         }
@@ -175,14 +175,14 @@ impl FieldSet {
 }
 
 /// The fields of `metadata` that managers can own.
-pub(super) fn owned_metadata(object: &Object) -> Value {
+pub fn owned_metadata(object: &Object) -> Value {
     let metadata = object.fields().get("metadata").and_then(Value::as_object).into_iter().flatten();
     metadata.filter(|(name, _)| !is_without_owner(name)).map(|(name, value)| (name.clone(), value.clone())).collect()
 }
 
 /// Whether a field of `metadata` has no owner, because it identifies the object or only the server
 /// sets it.
-pub(super) fn is_without_owner(name: &str) -> bool {
+pub fn is_without_owner(name: &str) -> bool {
     ["name", "namespace", "generateName"].contains(&name) || SERVER_METADATA.contains(&name)
 }
 

@@ -2,10 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::format::is_default;
 use crate::api::analysis::confirm::{CaseFinding, CaseTries};
 use crate::api::analysis::conversation::{Answer, Exchange, ToolCall};
 use crate::api::analysis::pairwise::PairOutcome;
+use crate::defaults::is_default;
 use crate::text::{shorten, without_controls};
 
 /// How many cases a rollout keeps whole, and their size in its history. Serin reads a history of
