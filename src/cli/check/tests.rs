@@ -103,7 +103,7 @@ fn an_invalid_freeze_file_is_reported() {
         findings.iter().map(ToString::to_string).collect::<Vec<_>>()
     };
     assert_eq!(problems(FREEZE_FILE, "reason: holidays"), Vec::<String>::new());
-    let unknown = ".serin/freeze:1:1: unknown field `raeson`, expected one of reason, windows";
+    let unknown = ".serin/freeze:1:1: unknown field `raeson`, expected `reason` or `windows`";
     assert_eq!(problems(FREEZE_FILE, "raeson: x"), [unknown]);
     std::fs::remove_file(root.join(FREEZE_FILE)).unwrap();
     let wrong_name = problems(".serin/freeze.yml", "reason: holidays");

@@ -17,7 +17,7 @@ use crate::cli::pack::request::PublishRequest;
 use crate::decision::publish_pack::{
     AgentChoice, BadAgent, ChosenAgents, ManifestFiles, NewPackVersion, new_version, other_change, set_pack_version,
 };
-use crate::encoding::bytes_to_write;
+use crate::encoding::{bytes_to_write, decode};
 use crate::git::checkout::Checkout;
 use crate::git::{Repository, RepositoryError};
 use crate::ids::{AgentKey, BlobId, CommitSha, TreePath};
@@ -85,6 +85,14 @@ pub(super) async fn plan(
     let paths = planned.files.keys().chain(planned.sources.keys());
     planned.before = contents(&*in_git, base, paths).await.map_err(repository_failure)?;
     manifests.check_other_changes(&planned)?;
+    // A file that gets its published text back also gets its encoding back.
+    for (path, text) in &mut planned.files {
+        if let Some(before) = planned.before.get(path)
+            && decode(before).is_ok_and(|published| published.as_bytes() == *text)
+        {
+            text.clone_from(before);
+        }
+    }
     // Commit a new file if the other prompts are in git. Otherwise the next version that a
     // colleague publishes would lack it.
     let is_in_git = planned.sources.keys().any(|path| planned.before.contains_key(path));

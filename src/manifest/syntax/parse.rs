@@ -237,7 +237,7 @@ fn correct_scalars(node: &mut Node, lines: &Lines<'_>) {
     }
 }
 
-/// The value of digits that begin like an octal number, such as `089`. kubectl reads them as a float.
+/// The value of an invalid octal number such as `089`, which kubectl reads as a float.
 fn invalid_octal(text: &str) -> Option<Number> {
     let digits = text.strip_prefix(['+', '-']).unwrap_or(text);
     if !digits.starts_with('0') || !digits.bytes().all(|byte| byte.is_ascii_digit() || byte == b'_') {

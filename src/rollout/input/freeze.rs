@@ -261,7 +261,7 @@ mod tests {
     fn an_invalid_file_freezes_and_says_where_the_mistake_is() {
         let now = "2026-01-01T00:00:00Z";
         for (file, expected) in [
-            ("reason: x\nwindow: []\n", ":2:1: unknown field `window`, expected one of reason, windows"),
+            ("reason: x\nwindow: []\n", ":2:1: unknown field `window`, expected `reason` or `windows`"),
             (
                 "reason: x\nwindows:\n- until: tomorrow\n",
                 ":3:10: \"tomorrow\" must be a time such as 2026-12-24T00:00:00Z",
