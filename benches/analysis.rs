@@ -14,10 +14,6 @@ mod common;
 #[expect(dead_code, reason = "each program uses a part of it")]
 #[path = "common/fleet.rs"]
 mod fleet;
-#[expect(dead_code, reason = "each program uses a part of it")]
-#[path = "../tests/it/support/mod.rs"]
-mod support;
-
 use std::collections::HashMap;
 use std::io;
 use std::net::Ipv4Addr;
@@ -28,8 +24,8 @@ use axum::Router;
 use axum::http::Uri;
 use common::{Goal, Process, Table, cpu, now, option, patiently, runs};
 use fleet::Fleet;
-use support::manifests::Manifest;
-use support::site::Site;
+use serin_test_support::manifests::Manifest;
+use serin_test_support::site::Site;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 

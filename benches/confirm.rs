@@ -7,10 +7,6 @@
 mod common;
 #[path = "common/recorded_pairs.rs"]
 mod recorded_pairs;
-#[expect(dead_code, reason = "each program uses a part of it")]
-#[path = "../tests/it/support/mod.rs"]
-mod support;
-
 use std::collections::HashMap;
 use std::process::Command;
 use std::sync::Arc;
@@ -25,8 +21,8 @@ use common::{Goal, Table, now, option};
 use parking_lot::Mutex;
 use recorded_pairs::RecordedPairs;
 use serde_json::{Value, json};
-use support::http_server::HttpServer;
-use support::shoe_shop::random_number;
+use serin_test_support::http_server::HttpServer;
+use serin_test_support::shoe_shop::random_number;
 
 /// How many of tau-bench's 50 airline tasks GPT-4o has passed in 0 to 4 of four trials.
 const TASKS_BY_PASSES: [usize; 5] = [5, 13, 5, 8, 19];

@@ -16,11 +16,11 @@ use std::time::Duration;
 use common::{Goal, Table, cpu, option};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Map, Value, json};
-use serin::api::field_ownership::field_set::managed_fields;
-use serin::object::{Apply, Kind, Object, ObjectKey, Part};
-use serin::rollout::facts::Fact;
-use serin::rollout::{AgentOrigin, RolloutState, World, Write, evaluate};
-use serin::workload::WorkloadSettings;
+use serin_api::field_ownership::field_set::managed_fields;
+use serin_base::object::{Apply, Kind, Object, ObjectKey, Part};
+use serin_engine::facts::Fact;
+use serin_engine::{AgentOrigin, RolloutState, World, Write, evaluate};
+use serin_workload::WorkloadSettings;
 
 /// More passes than a rollout needs.
 const MAX_PASSES: usize = 200;

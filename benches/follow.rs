@@ -12,10 +12,6 @@ mod agents;
 mod common;
 #[path = "common/releases.rs"]
 mod releases;
-#[expect(dead_code, reason = "each program uses a part of it")]
-#[path = "../tests/it/support/mod.rs"]
-mod support;
-
 use std::time::Duration;
 
 use agents::{Agents, until_at_rest};
@@ -23,8 +19,8 @@ use common::{Goal, Process, median, now, option, patiently, repeat};
 use futures::StreamExt as _;
 use releases::follow_field;
 use serde_json::json;
-use support::manifests::app;
-use support::site::Site;
+use serin_test_support::manifests::app;
+use serin_test_support::site::Site;
 
 const WINDOW: Duration = Duration::from_secs(20);
 

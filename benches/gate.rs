@@ -6,15 +6,11 @@
 
 #[expect(dead_code, reason = "each program uses a part of it")]
 mod common;
-#[expect(dead_code, reason = "each program uses a part of it")]
-#[path = "../tests/it/support/mod.rs"]
-mod support;
-
 use std::process::Command;
 
 use common::{Goal, Table, option};
-use support::git_clone::hermetic_git;
-use support::shoe_shop::{FAULTS, ShoeShop};
+use serin_test_support::git_clone::hermetic_git;
+use serin_test_support::shoe_shop::{FAULTS, ShoeShop};
 use tempfile::TempDir;
 
 /// A kind counts as caught if this percentage of its releases is rejected.

@@ -6,10 +6,6 @@
 
 #[expect(dead_code, reason = "each program uses a part of it")]
 mod common;
-#[expect(dead_code, reason = "each program uses a part of it")]
-#[path = "../tests/it/support/mod.rs"]
-mod support;
-
 use std::collections::BTreeMap;
 use std::fs;
 use std::process::Command;
@@ -22,9 +18,9 @@ use axum::routing::post;
 use common::{Goal, Table, now, runs};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
-use support::git_clone::hermetic_git;
-use support::http_server::HttpServer;
-use support::shoe_shop::{self, random_number};
+use serin_test_support::git_clone::hermetic_git;
+use serin_test_support::http_server::HttpServer;
+use serin_test_support::shoe_shop::{self, random_number};
 use tempfile::TempDir;
 use tokio::sync::Semaphore;
 use tokio::time::sleep;

@@ -11,20 +11,16 @@
 mod agents;
 #[expect(dead_code, reason = "each program uses a part of it")]
 mod common;
-#[expect(dead_code, reason = "each program uses a part of it")]
-#[path = "../tests/it/support/mod.rs"]
-mod support;
-
 use std::time::Duration;
 
 use agents::{Agents, until_at_rest};
 use common::{Goal, Process, Table, application, now, option, patiently, repeat};
 use jiff::Timestamp;
 use serde_json::json;
-use support::control_plane::{AuditEvent, User};
-use support::manifests::{Manifest, pack};
-use support::rights;
-use support::site::{AGENT, Site};
+use serin_test_support::control_plane::{AuditEvent, User};
+use serin_test_support::manifests::{Manifest, pack};
+use serin_test_support::rights;
+use serin_test_support::site::{AGENT, Site};
 
 fn main() {
     let (agents, seconds) = (option("agents", 1000), option("seconds", 20));

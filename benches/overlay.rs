@@ -8,16 +8,12 @@
 mod agents;
 #[expect(dead_code, reason = "each program uses a part of it")]
 mod common;
-#[expect(dead_code, reason = "each program uses a part of it")]
-#[path = "../tests/it/support/mod.rs"]
-mod support;
-
 use std::process::Command;
 
 use agents::{Agents, until_quiet};
 use common::{Goal, Table, application, median, now, option};
-use serin::object::{Kind, ObjectKey};
-use support::site::Site;
+use serin_base::object::{Kind, ObjectKey};
+use serin_test_support::site::Site;
 
 const RUNS: u64 = 5;
 

@@ -8,17 +8,13 @@
 mod agents;
 #[expect(dead_code, reason = "each program uses a part of it")]
 mod common;
-#[expect(dead_code, reason = "each program uses a part of it")]
-#[path = "../tests/it/support/mod.rs"]
-mod support;
-
 use std::time::Duration;
 
 use agents::Agents;
 use common::{Goal, Process, Table, application, median, now, option, patiently};
 use futures::future::join_all;
-use support::manifests::{Manifest, pack};
-use support::site::{AGENT, Site};
+use serin_test_support::manifests::{Manifest, pack};
+use serin_test_support::site::{AGENT, Site};
 
 /// How often the script of a page loads it again.
 const INTERVAL: Duration = Duration::from_secs(2);

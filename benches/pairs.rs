@@ -7,10 +7,6 @@
 mod common;
 #[path = "common/recorded_pairs.rs"]
 mod recorded_pairs;
-#[expect(dead_code, reason = "each program uses a part of it")]
-#[path = "../tests/it/support/mod.rs"]
-mod support;
-
 use std::fs;
 use std::process::Command;
 use std::sync::Arc;
@@ -21,7 +17,7 @@ use axum::routing::post;
 use common::{Goal, Table, option};
 use recorded_pairs::RecordedPairs;
 use serde_json::{Value, json};
-use support::http_server::HttpServer;
+use serin_test_support::http_server::HttpServer;
 
 struct Rates {
     rejected_percent: f64,

@@ -20,13 +20,13 @@ use std::time::Duration;
 
 use common::{Goal, Table, now, option};
 use jiff::Timestamp;
-use serin::git::mirror::{Mirror, MirrorSettings};
-use serin::git::{
+use serin_base::ids::{BranchName, TreePath};
+use serin_controller::reconcile::sources::Source;
+use serin_controller::settings::SourceOptions;
+use serin_git::mirror::{Mirror, MirrorSettings};
+use serin_git::{
     Access, Author, NetworkLimits, NewCommit, Publication, PublishOutcome, RepoAddress, Repository, Revision,
 };
-use serin::ids::{BranchName, TreePath};
-use serin::reconcile::sources::Source;
-use serin::settings::SourceOptions;
 
 fn main() {
     let (files, applications) = (option("files", 100_000), option("applications", 1_000));

@@ -12,18 +12,14 @@ mod agents;
 mod common;
 #[path = "common/fleet.rs"]
 mod fleet;
-#[expect(dead_code, reason = "each program uses a part of it")]
-#[path = "../tests/it/support/mod.rs"]
-mod support;
-
 use std::collections::BTreeSet;
 
 use common::{Goal, Table, now, option, patiently, runs};
 use fleet::Fleet;
-use support::control_plane::{AuditEvent, User};
-use support::kubelet::Behaviour;
-use support::manifests::Manifest;
-use support::site::Site;
+use serin_test_support::control_plane::{AuditEvent, User};
+use serin_test_support::kubelet::Behaviour;
+use serin_test_support::manifests::Manifest;
+use serin_test_support::site::Site;
 
 /// The pods of each agent in the second rollout. Half of them are the candidate's.
 const PODS: u64 = 2;

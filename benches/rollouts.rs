@@ -14,10 +14,6 @@ mod common;
 #[expect(dead_code, reason = "each program uses a part of it")]
 #[path = "common/fleet.rs"]
 mod fleet;
-#[expect(dead_code, reason = "each program uses a part of it")]
-#[path = "../tests/it/support/mod.rs"]
-mod support;
-
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -25,12 +21,12 @@ use common::{Goal, Table, now, option, repeat};
 use fleet::Fleet;
 use futures::StreamExt as _;
 use serde_json::Value;
-use serin::cluster::ClusterReader as _;
-use serin::cluster::api_server::ApiServer;
-use serin::object::{Kind, ObjectKey};
-use support::control_plane::{AuditEvent, AuditMark, User};
-use support::manifests::Manifest;
-use support::site::Site;
+use serin_base::object::{Kind, ObjectKey};
+use serin_cluster::ClusterReader as _;
+use serin_cluster::api_server::ApiServer;
+use serin_test_support::control_plane::{AuditEvent, AuditMark, User};
+use serin_test_support::manifests::Manifest;
+use serin_test_support::site::Site;
 use tokio::sync::Semaphore;
 
 /// The number of concurrent requests of the floor.

@@ -18,10 +18,6 @@
 mod agents;
 #[expect(dead_code, reason = "each program uses a part of it")]
 mod common;
-#[expect(dead_code, reason = "each program uses a part of it")]
-#[path = "../tests/it/support/mod.rs"]
-mod support;
-
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -30,11 +26,11 @@ use common::{Goal, Process, Table, application, median, now, option, repeat};
 use futures::StreamExt as _;
 use kube::api::{ListParams, Patch, PatchParams};
 use serde_json::{Value, json};
-use serin::object::{Kind, ObjectKey};
-use support::control_plane::User;
-use support::git_clone;
-use support::manifests::{Manifest, pack};
-use support::site::{AGENT, AGENT_FILE, Site};
+use serin_base::object::{Kind, ObjectKey};
+use serin_test_support::control_plane::User;
+use serin_test_support::git_clone;
+use serin_test_support::manifests::{Manifest, pack};
+use serin_test_support::site::{AGENT, AGENT_FILE, Site};
 
 /// The number of concurrent requests of the floor.
 const CONCURRENT_REQUESTS: usize = 32;

@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use serde_json::Value;
-use serin::cluster::ClusterReader as _;
-use serin::cluster::api_server::{ApiServer, ApiServerOptions, Connection, WatchedKind};
-use serin::manifest::Namespaces;
-use serin::object::{Kind, ObjectKey};
+use serin_base::object::{Kind, ObjectKey};
+use serin_cluster::ClusterReader as _;
+use serin_cluster::api_server::{ApiServer, ApiServerOptions, Connection, WatchedKind};
+use serin_manifest::Namespaces;
 
 use crate::common::{Process, now, patiently};
-use crate::support::control_plane::User;
-use crate::support::site::Site;
+use serin_test_support::control_plane::User;
+use serin_test_support::site::Site;
 
 /// How long a change of one agent may take.
 const TIMEOUT: Duration = Duration::from_secs(300);

@@ -3,8 +3,8 @@
 use serde_json::Value;
 
 use crate::agents::{self, Agents};
-use crate::support::manifests::{Manifest, pack};
-use crate::support::site::Site;
+use serin_test_support::manifests::{Manifest, pack};
+use serin_test_support::site::Site;
 
 /// A site of its own, whose agents run the same manifest.
 pub(crate) struct Fleet {

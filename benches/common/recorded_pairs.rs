@@ -5,7 +5,7 @@ use std::{env, fs};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::support::shoe_shop::{KNOWN_WINNERS, random_number};
+use serin_test_support::shoe_shop::{KNOWN_WINNERS, random_number};
 
 #[derive(Clone, Deserialize)]
 struct RecordedPair {

@@ -9,14 +9,14 @@ use std::time::Instant;
 
 use axum::Router;
 use serde_json::{Value, json};
-use serin::object::{Kind, ObjectKey};
+use serin_base::object::{Kind, ObjectKey};
 use tokio::task::{JoinHandle, spawn_blocking};
 
 use crate::agents::{Agents, until_at_rest};
 use crate::common::{Goal, Table, now, option, patiently};
-use crate::support::http_server::HttpServer;
-use crate::support::manifests::app;
-use crate::support::site::{AGENT, Site};
+use serin_test_support::http_server::HttpServer;
+use serin_test_support::manifests::app;
+use serin_test_support::site::{AGENT, Site};
 
 const VALUES: &str = "apps/values.txt";
 const PODS: u64 = 2;

@@ -2,8 +2,6 @@
 
 use serde_json::json;
 
-use crate::api::names::ABORT_ANNOTATION;
-use crate::api::workload::{RolloutMode, VersionSource};
 use crate::cli::commit;
 use crate::cli::commit::{
     AgentInGit, CommitArgs, CommitFlags, DuringFreeze, PlannedCommit, SteeringCommand, nothing_to_do,
@@ -13,14 +11,16 @@ use crate::cli::common::selection::Selection;
 use crate::cli::common::switched_agent::SwitchedAgent;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::{print_note, print_result};
-use crate::decision::by_hand;
-use crate::decision::by_hand::ManualEdit;
-use crate::decision::content::ContentReturn;
-use crate::report::RolloutOutcome;
-use crate::report::abort_notes::abort_notes;
-use crate::report::status::AgentStatus;
-use crate::rollout::PhaseName;
-use crate::settings::{Environment, GivenSettings};
+use serin_api::names::ABORT_ANNOTATION;
+use serin_api::workload::{RolloutMode, VersionSource};
+use serin_controller::settings::{Environment, GivenSettings};
+use serin_engine::PhaseName;
+use serin_manifest::decision::by_hand;
+use serin_manifest::decision::by_hand::ManualEdit;
+use serin_manifest::decision::content::ContentReturn;
+use serin_report::RolloutOutcome;
+use serin_report::abort_notes::abort_notes;
+use serin_report::status::AgentStatus;
 
 pub const EXAMPLES: &str = "\
 Examples:
@@ -135,7 +135,7 @@ fn no_candidate_hint(status: Option<&AgentStatus>, undo: &str) -> String {
     }
 }
 
-pub(super) fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
+pub fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
     let in_cluster = agent.edit_on_trial();
     let content = in_cluster.as_ref().and_then(ContentReturn::to_stable_of);
     let edit = match in_cluster.and_then(|in_cluster| by_hand::abort_edit(&agent.key, &agent.manifest, &in_cluster)) {

@@ -8,8 +8,8 @@ use super::{
     retry, run, status, test, ui, wait,
 };
 use crate::cli::suspend;
-use crate::settings::{Environment, GivenSettings, load_log_settings, setting_flags};
-use crate::telemetry::start_logging;
+use serin_controller::settings::{Environment, GivenSettings, load_log_settings, setting_flags};
+use serin_controller::telemetry::start_logging;
 
 /// GitOps canary rollouts for AI agents on Kubernetes
 #[derive(Debug, Parser)]

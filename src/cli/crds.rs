@@ -1,8 +1,8 @@
 //! `serin crds`: prints the CustomResourceDefinitions.
 
-use crate::api::crds;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::print_result;
+use serin_api::crds;
 
 pub(super) const EXAMPLES: &str = "\
 Examples:

@@ -4,9 +4,6 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::api::names::WORKLOAD_LABEL;
-use crate::apply::leave::{NextTool, leave};
-use crate::apply::tracked_by;
 use crate::cli::common::connect::{cluster_failure, connect, connection_of, with_cluster_timeout};
 use crate::cli::common::daemons::SerinStates;
 use crate::cli::common::live_objects::LiveObjects;
@@ -16,11 +13,14 @@ use crate::cli::diff::DiffArgs;
 use crate::cli::diff::input::DiffInput;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::print_result;
-use crate::cluster::api_server::ApiServer;
-use crate::cluster::{Cluster, ClusterReader, if_served};
-use crate::object::{CONTROLLER_ANNOTATION, ObjectKey};
-use crate::settings::{Environment, GivenSettings, setting_flags};
-use crate::text::counted;
+use serin_api::names::WORKLOAD_LABEL;
+use serin_base::object::{CONTROLLER_ANNOTATION, ObjectKey};
+use serin_base::text::counted;
+use serin_cluster::api_server::ApiServer;
+use serin_cluster::{Cluster, ClusterReader, if_served};
+use serin_controller::settings::{Environment, GivenSettings, setting_flags};
+use serin_manifest::apply::leave::{NextTool, leave};
+use serin_manifest::apply::tracked_by;
 
 pub(super) const EXAMPLES: &str = "\
 Example:

@@ -7,7 +7,7 @@ pub mod abort;
 pub mod check;
 pub mod command;
 pub mod commit;
-mod common;
+pub mod common;
 pub mod completion;
 pub mod crds;
 pub mod demo;
@@ -34,7 +34,7 @@ use clap::FromArgMatches as _;
 
 use crate::cli::command::definition;
 use crate::cli::exit::{ExitStatus, Failure};
-use crate::settings::{Environment, GivenSettings};
+use serin_controller::settings::{Environment, GivenSettings};
 
 pub use common::{exit, output};
 

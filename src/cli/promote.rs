@@ -1,18 +1,19 @@
 //! `serin promote`: the candidate becomes the stable version now.
 
-use crate::api::workload::RolloutMode;
-use crate::api::{Pause, Step};
 use crate::cli::commit;
 use crate::cli::commit::{AgentInGit, CommitArgs, DuringFreeze, PlannedCommit, SteeringCommand, nothing_to_do};
 use crate::cli::common::clone::not_ready;
 use crate::cli::exit::{ExitStatus, Failure};
-use crate::decision::by_hand::{self, ManualEdit};
-use crate::ids::{RolloutId, Weight};
-use crate::manifest::ACCEPT_INVALID_PACK;
-use crate::report::AgentHealth;
-use crate::rollout::PhaseName;
-use crate::rollout::rules::step_selection::test_steps;
-use crate::settings::{Environment, GivenSettings};
+use serin_api::workload::RolloutMode;
+use serin_api::{Pause, Step};
+use serin_base::ids::{RolloutId, Weight};
+use serin_controller::settings::{Environment, GivenSettings};
+use serin_engine::PhaseName;
+use serin_engine::rules::step_selection::test_steps;
+use serin_manifest::ACCEPT_INVALID_PACK;
+use serin_manifest::decision::by_hand;
+use serin_manifest::decision::by_hand::ManualEdit;
+use serin_report::AgentHealth;
 
 pub const EXAMPLES: &str = "\
 Examples:
@@ -51,7 +52,7 @@ impl PromoteArgs {
     }
 }
 
-pub(super) fn plan_after_tests(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
+pub fn plan_after_tests(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
     let (key, candidate) = (&agent.key, promotable_candidate(agent)?);
     if !RolloutMode::of(&agent.manifest).runs_pods() {
         return Err(nothing_to_do(&format!("{key} runs in place, so users already get {candidate}")));
@@ -105,7 +106,7 @@ fn rollout_in_progress(agent: &AgentInGit) -> Result<&RolloutId, Failure> {
         .ok_or_else(|| nothing_to_do(&format!("{key} has no rollout in progress")).hint(&hint))
 }
 
-pub(super) fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
+pub fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
     let candidate = promotable_candidate(agent)?;
     let edit = if agent.rolls_out_edits() { promote_edit(agent, &candidate)? } else { agent.edit(by_hand::promote)? };
     let effect = match (&agent.status, agent.rollout()) {
@@ -155,7 +156,7 @@ fn promote_edit(agent: &AgentInGit, candidate: &str) -> Result<ManualEdit, Failu
 mod tests {
     use super::*;
     use crate::cli::commit::tests::{agent, agent_at, edited_agent, effect};
-    use crate::rollout::input::freeze::ActiveFreeze;
+    use serin_engine::input::freeze::ActiveFreeze;
 
     #[test]
     fn an_annotation_ends_the_rollout_of_an_edit() {

@@ -1,16 +1,16 @@
 //! `serin resume`: ends a pause, or an analysis whose verdict is undecided.
 
-use crate::api::Step;
 use crate::cli::commit;
 use crate::cli::commit::{AgentInGit, CommitArgs, DuringFreeze, PlannedCommit, SteeringCommand, nothing_to_do};
 use crate::cli::exit::{ExitStatus, Failure};
-use crate::decision::by_hand;
-use crate::ids::Weight;
-use crate::report::RolloutStatus;
-use crate::rollout::PhaseName;
-use crate::rollout::rules::waiting::WaitCause;
-use crate::rollout::status::waits_for::WaitsFor;
-use crate::settings::{Environment, GivenSettings};
+use serin_api::Step;
+use serin_base::ids::Weight;
+use serin_controller::settings::{Environment, GivenSettings};
+use serin_engine::PhaseName;
+use serin_engine::rules::waiting::WaitCause;
+use serin_engine::status::waits_for::WaitsFor;
+use serin_manifest::decision::by_hand;
+use serin_report::RolloutStatus;
 
 pub const EXAMPLES: &str = "\
 Examples:
@@ -31,7 +31,7 @@ pub fn run(args: &CommitArgs, given: &GivenSettings, environment: &Environment) 
     commit::run(args, given, environment, &SteeringCommand::new(&plan))
 }
 
-pub(super) fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
+pub fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
     let (key, candidate, steps) = (&agent.key, agent.candidate()?, commit::steps(&agent.with_settings()));
     let status = agent.status.as_ref().map_err(|failure| Failure::message(failure.status(), failure.text()))?;
     let Some(rollout) = &status.rollout else {

@@ -1,22 +1,23 @@
 //! `serin retry`: tries a candidate again that was rolled back.
 
-use crate::api::Version;
-use crate::api::names::ACCEPT_ANNOTATION;
-use crate::api::version::content::VersionContent;
-use crate::api::waiver::Waiver;
-use crate::api::workload::{RolloutMode, VersionSource, referenced_kind};
 use crate::cli::commit;
 use crate::cli::commit::{AgentInGit, CommitArgs, DuringFreeze, PlannedCommit, SteeringCommand, nothing_to_do};
 use crate::cli::common::clone::{CloneDepth, not_ready};
 use crate::cli::exit::{ExitStatus, Failure};
-use crate::decision::by_hand::{self, ManualEdit, RemovedCandidate};
-use crate::decision::content::ContentReturn;
-use crate::ids::{AgentKey, RolloutId};
-use crate::object::Object;
-use crate::report::RolloutOutcome;
-use crate::rollout::state::candidates::RejectedCandidate;
-use crate::settings::{Environment, GivenSettings};
-use crate::text::{inert, one_line};
+use serin_api::Version;
+use serin_api::names::ACCEPT_ANNOTATION;
+use serin_api::version::content::VersionContent;
+use serin_api::waiver::Waiver;
+use serin_api::workload::{RolloutMode, VersionSource, referenced_kind};
+use serin_base::ids::{AgentKey, RolloutId};
+use serin_base::object::Object;
+use serin_base::text::{inert, one_line};
+use serin_controller::settings::{Environment, GivenSettings};
+use serin_engine::state::candidates::RejectedCandidate;
+use serin_manifest::decision::by_hand;
+use serin_manifest::decision::by_hand::{ManualEdit, RemovedCandidate};
+use serin_manifest::decision::content::ContentReturn;
+use serin_report::RolloutOutcome;
 
 pub const EXAMPLES: &str = "\
 Examples:
@@ -56,7 +57,7 @@ impl RetryArgs {
     }
 }
 
-pub(super) fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
+pub fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
     let key = &agent.key;
     let has_new_revert = agent.revert.as_ref().is_some_and(|revert| revert.is_unrecorded);
     let candidate = agent.candidate().ok().filter(|_| !has_new_revert);
@@ -137,7 +138,7 @@ fn not_rolled_back(agent: &AgentKey) -> Failure {
 }
 
 /// A retry that also waives the tests that the version has failed.
-pub(super) fn plan_acceptance(agent: &AgentInGit, reason: &str) -> Result<PlannedCommit, Failure> {
+pub fn plan_acceptance(agent: &AgentInGit, reason: &str) -> Result<PlannedCommit, Failure> {
     let key = &agent.key;
     let status = agent.status.as_ref().map_err(|failure| Failure::message(failure.status(), failure.text()))?;
     let rejected = status.last_rejection().ok_or_else(|| {
@@ -301,7 +302,7 @@ mod tests {
         let digest = agent.as_applied().on_trial().unwrap().digest("shop");
         let rejected = serde_json::json!({"rejected": [{
             "rollout": "r-1", "candidate": {"digest": digest, "title": "", "version": ""},
-            "reason": crate::decision::RollbackReason::PodUnhealthy, "detail": "", "at": "2026-01-01T00:00:00Z",
+            "reason": serin_manifest::decision::RollbackReason::PodUnhealthy, "detail": "", "at": "2026-01-01T00:00:00Z",
         }]});
         let status = agent.status.as_mut().unwrap();
         (status.rollout, status.state) = (None, serde_json::from_value(rejected).unwrap());

@@ -4,16 +4,16 @@ use std::io::{self, IsTerminal as _};
 
 use serde_json::json;
 
-use crate::api::Autoscaling;
-use crate::api::names::{SUSPEND_ANNOTATION, SUSPEND_REASON_ANNOTATION};
-use crate::api::switches::is_suspended;
 use crate::cli::commit::is_confirmed;
 use crate::cli::common::selection::Selection;
 use crate::cli::common::switched_agent::SwitchedAgent;
 use crate::cli::exit::{ExitStatus, Failure, usage};
 use crate::cli::output::{print_note, print_result};
-use crate::settings::{Environment, GivenSettings, setting_flags};
-use crate::text::one_line;
+use serin_api::Autoscaling;
+use serin_api::names::{SUSPEND_ANNOTATION, SUSPEND_REASON_ANNOTATION};
+use serin_api::switches::is_suspended;
+use serin_base::text::one_line;
+use serin_controller::settings::{Environment, GivenSettings, setting_flags};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:

@@ -14,15 +14,15 @@ use crate::cli::common::overlay::load_checkout;
 use crate::cli::common::paint::Paint;
 use crate::cli::exit::{ExitStatus, Failure, not_found};
 use crate::cli::output::{print_note, print_result, to_junit};
-use crate::encoding::{decode_lossy, text_of};
-use crate::git::checkout::Checkout;
-use crate::git::working_tree::WorkingTree;
-use crate::ids::TreePath;
-use crate::settings::{Environment, SourceOptions};
-use crate::simulation::scenario::is_scenario;
-use crate::simulation::scenario_file::Scenario;
-use crate::simulation::{ScenarioResult, StateObserver};
-use crate::text::{counted, without_controls};
+use serin_base::encoding::{decode_lossy, text_of};
+use serin_base::ids::TreePath;
+use serin_base::text::{counted, without_controls};
+use serin_controller::settings::{Environment, SourceOptions};
+use serin_controller::simulation::scenario::is_scenario;
+use serin_controller::simulation::scenario_file::Scenario;
+use serin_controller::simulation::{ScenarioResult, StateObserver};
+use serin_git::checkout::Checkout;
+use serin_git::working_tree::WorkingTree;
 
 pub const EXAMPLES: &str = "\
 Examples:
@@ -138,7 +138,7 @@ fn compare(place: &Path, timeline: String, update: bool) -> Result<(), TestFailu
 }
 
 /// Runs the scenario in the file `place`.
-pub(super) fn timeline(place: &Path, text: &str, observer: Option<StateObserver>) -> Result<ScenarioResult, String> {
+pub fn timeline(place: &Path, text: &str, observer: Option<StateObserver>) -> Result<ScenarioResult, String> {
     let scenario = Scenario::parse(text).map_err(|error| error.to_string())?;
     let directory = place.parent().unwrap_or(place).join(&scenario.manifests);
     let root = directory.canonicalize().map_err(|error| format!("{}: {error}", directory.display()))?;

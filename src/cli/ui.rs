@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use crate::chain::Chain;
 use crate::cli::common::connect::{CommandMirror, repository_failure};
 use crate::cli::common::daemons::SerinStates;
 use crate::cli::common::runtime::multi_thread_runtime;
@@ -18,17 +17,18 @@ use crate::cli::exit::{ExitStatus, Failure, usage};
 use crate::cli::output::print_result;
 use crate::cli::status::status_branch::{StatusBranchReader, StatusRepository, fetch_with_git};
 use crate::cli::status::watch::{FETCH_INTERVAL, WatchedCluster, repeated};
-use crate::clock::SystemClock;
-use crate::cluster::ClusterReader;
-use crate::cluster::api_server::{ApiServer, WatchedKind};
-use crate::git::Repository;
-use crate::ids::BranchName;
-use crate::object::Kind;
-use crate::settings::{Environment, GivenSettings, setting_flags};
-use crate::ui::page::RepositoryLinks;
-use crate::ui::page_routes;
-use crate::ui::read::{HistoryBranch, PageReader, SourcesReport};
-use crate::web::Server;
+use serin_base::chain::Chain;
+use serin_base::ids::BranchName;
+use serin_base::object::Kind;
+use serin_cluster::ClusterReader;
+use serin_cluster::api_server::{ApiServer, WatchedKind};
+use serin_controller::settings::{Environment, GivenSettings, setting_flags};
+use serin_controller::ui::page::RepositoryLinks;
+use serin_controller::ui::page_routes;
+use serin_controller::ui::read::{HistoryBranch, PageReader, SourcesReport};
+use serin_controller::web::Server;
+use serin_git::Repository;
+use serin_io::clock::SystemClock;
 
 pub const EXAMPLES: &str = "\
 Examples:

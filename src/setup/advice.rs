@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use super::values::{TokenAccess, VALUES_FILE};
-use crate::api::neighbours::{REREAD_ADVICE, reread_config_maps};
-use crate::api::workload::main_container;
-use crate::manifest::workload::followed::is_read_live;
-use crate::object::{Kind, Object};
+use serin_api::neighbours::{REREAD_ADVICE, reread_config_maps};
+use serin_api::workload::main_container;
+use serin_base::object::{Kind, Object};
+use serin_manifest::workload::followed::is_read_live;
 
 pub fn helm_arguments() -> String {
     format!("serin SERIN_CLONE/deploy/helm/serin -n serin --values {VALUES_FILE} --wait")

@@ -8,11 +8,11 @@ use serde_json::{Value, json};
 use super::files::PlannedFile;
 use super::istio::IngressSetup;
 use super::quality_gate::QualityGate;
-use crate::api::Step;
-use crate::decision::edit::render_object;
-use crate::ids::Weight;
-use crate::object::Object;
-use crate::settings::yaml_string;
+use serin_api::Step;
+use serin_base::ids::Weight;
+use serin_base::object::Object;
+use serin_controller::settings::yaml_string;
+use serin_manifest::decision::edit::render_object;
 
 static PLACEHOLDER: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(

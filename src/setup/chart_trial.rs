@@ -7,11 +7,11 @@ use tempfile::NamedTempFile;
 
 use super::layout::below;
 use super::repository::{TeamRepository, image_of};
-use crate::decision::edit::read_objects;
-use crate::ids::TreePath;
-use crate::object::{ImageRef, Object};
-use crate::render::CHART_FILE;
-use crate::text::{one_line, shorten};
+use serin_base::ids::TreePath;
+use serin_base::object::{ImageRef, Object};
+use serin_base::text::{one_line, shorten};
+use serin_manifest::decision::edit::read_objects;
+use serin_revert::render::CHART_FILE;
 
 /// How much of an error of Helm a note has.
 const MAX_ERROR: usize = 300;

@@ -8,10 +8,10 @@ use serde_json::Value;
 use super::layout::{bases, below, is_in};
 use super::repository::TeamRepository;
 use super::revert_paths::{release_name, release_of};
-use crate::api::deploy_tool::{DeployTool, local_paths};
-use crate::ids::TreePath;
-use crate::object::{Object, items};
-use crate::render::CHART_FILE;
+use serin_api::deploy_tool::{DeployTool, local_paths};
+use serin_base::ids::TreePath;
+use serin_base::object::{Object, items};
+use serin_revert::render::CHART_FILE;
 
 const RELEASE_KINDS: [&str; 3] = ["Application", "HelmRelease", "Kustomization"];
 

@@ -6,13 +6,13 @@ use std::sync::Arc;
 
 use super::SetupError;
 use super::layout::{YamlFiles, below, is_go_template};
-use crate::chain::Chain;
-use crate::decision::edit::{ObjectInFile, find_object, read_objects};
-use crate::git::working_tree::{WorkingTree, WorkingTreeFiles, read_file};
-use crate::ids::TreePath;
-use crate::manifest::{DEFAULT_MAX_FILE_BYTES, is_manifest};
-use crate::object::{Kind, Object, ObjectKey};
-use crate::text::some_of;
+use serin_base::chain::Chain;
+use serin_base::ids::TreePath;
+use serin_base::object::{Kind, Object, ObjectKey};
+use serin_base::text::some_of;
+use serin_git::working_tree::{WorkingTree, WorkingTreeFiles, read_file};
+use serin_manifest::decision::edit::{ObjectInFile, find_object, read_objects};
+use serin_manifest::{DEFAULT_MAX_FILE_BYTES, is_manifest};
 
 /// A file to write.
 pub struct PlannedFile {

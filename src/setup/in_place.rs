@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use crate::manifest::workload::followed::{is_read_live, used_by_pods};
-use crate::object::{Kind, Object};
+use serin_base::object::{Kind, Object};
+use serin_manifest::workload::followed::{is_read_live, used_by_pods};
 
 pub const OFFER: &str = "to test the app after each release instead, add --in-place";
 

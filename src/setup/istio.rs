@@ -5,13 +5,13 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use super::values::SerinValues;
-use crate::api::IstioRouting;
-use crate::api::istio::{HOSTS, is_for_mesh, is_rule_of, subset};
-use crate::api::routing::istio_hosts::{leads_to, used_destinations};
-use crate::decision::edit::render_object;
-use crate::ids::AgentKey;
-use crate::object::{Kind, Object, ObjectKey, items};
-use crate::rollout::routing::istio::{hidden_policy, version_subsets};
+use serin_api::IstioRouting;
+use serin_api::istio::{HOSTS, is_for_mesh, is_rule_of, subset};
+use serin_api::routing::istio_hosts::{leads_to, used_destinations};
+use serin_base::ids::AgentKey;
+use serin_base::object::{Kind, Object, ObjectKey, items};
+use serin_engine::routing::istio::{hidden_policy, version_subsets};
+use serin_manifest::decision::edit::render_object;
 
 /// What the ingress routes of a Service add to the plan. Empty if there are none.
 #[derive(Default)]

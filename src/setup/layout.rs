@@ -5,9 +5,9 @@ use std::sync::LazyLock;
 
 use regex::bytes::Regex;
 
-use crate::decision::edit::read_documents;
-use crate::ids::TreePath;
-use crate::render::{CHART_FILE, KUSTOMIZATION_FILES, resolve};
+use serin_base::ids::TreePath;
+use serin_manifest::decision::edit::read_documents;
+use serin_revert::render::{CHART_FILE, KUSTOMIZATION_FILES, resolve};
 
 /// The directory of the source, beside a chart or a kustomization.
 pub const OWN_DIRECTORY: &str = "serin";

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use super::values::{SerinValues, VALUES_FILE};
-use crate::api::neighbours::may_block_tests;
-use crate::api::routing::istio_hosts::ROOT_NAMESPACES;
-use crate::object::{Kind, Object};
-use crate::text::some_of;
+use serin_api::neighbours::may_block_tests;
+use serin_api::routing::istio_hosts::ROOT_NAMESPACES;
+use serin_base::object::{Kind, Object};
+use serin_base::text::some_of;
 
 /// The labels that add a namespace or a pod to the mesh, each with the value that opts out.
 const MESH_LABELS: [(&str, &str); 4] = [

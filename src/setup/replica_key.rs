@@ -8,11 +8,11 @@ use super::chart_trial::ChartTrial;
 use super::environments::{DeployedApp, OwnRelease};
 use super::layout::{below, is_in};
 use super::repository::{TeamRepository, has_live_image};
-use crate::encoding::decode_lossy;
-use crate::ids::TreePath;
-use crate::object::fields::{changed_keys, dotted, put};
-use crate::object::{Object, ObjectKey, items};
-use crate::text::some_of;
+use serin_base::encoding::decode_lossy;
+use serin_base::ids::TreePath;
+use serin_base::object::fields::{changed_keys, dotted, put};
+use serin_base::object::{Object, ObjectKey, items};
+use serin_base::text::some_of;
 
 /// Where a HelmRelease and an Application have their values.
 const INLINE_VALUES: [&str; 2] = ["/spec/values", "/spec/source/helm/valuesObject"];

@@ -5,12 +5,12 @@ use std::path::Path;
 use serde_json::Value;
 
 use super::layout::{YamlFiles, below, is_in};
-use crate::api::workload::{as_agent, pod_source};
-use crate::encoding::decode_lossy;
-use crate::ids::TreePath;
-use crate::object::fields::changed_leaves;
-use crate::object::{Object, items};
-use crate::render::{CHART_FILE, KUSTOMIZATION_FILES, resolve, yaml_values};
+use serin_api::workload::{as_agent, pod_source};
+use serin_base::encoding::decode_lossy;
+use serin_base::ids::TreePath;
+use serin_base::object::fields::changed_leaves;
+use serin_base::object::{Object, items};
+use serin_revert::render::{CHART_FILE, KUSTOMIZATION_FILES, resolve, yaml_values};
 
 pub struct TeamRepository<'a> {
     pub root: &'a Path,

@@ -11,13 +11,13 @@ use super::chart_trial::ChartTrial;
 use super::layout::{bases, below, directory_of, is_go_template, is_in, own_kustomizations};
 use super::prefer;
 use super::repository::{TeamRepository, has_live_image, image_of};
-use crate::api::deploy_tool::{DeployTool, local_paths};
-use crate::api::names::AGENT_LABEL;
-use crate::api::version::content::without_hash;
-use crate::ids::TreePath;
-use crate::manifest::workload::followed::used_by_pods;
-use crate::object::{ImageRef, Kind, Object, ObjectKey, items};
-use crate::render::{CHART_FILE, resolve};
+use serin_api::deploy_tool::{DeployTool, local_paths};
+use serin_api::names::AGENT_LABEL;
+use serin_api::version::content::without_hash;
+use serin_base::ids::TreePath;
+use serin_base::object::{ImageRef, Kind, Object, ObjectKey, items};
+use serin_manifest::workload::followed::used_by_pods;
+use serin_revert::render::{CHART_FILE, resolve};
 
 /// Directories whose values no tool deploys.
 const SAMPLE_DIRECTORIES: [&str; 8] =

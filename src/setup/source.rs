@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 
-use crate::git::checkout::MAIN_BRANCH;
+use serin_git::checkout::MAIN_BRANCH;
 
 /// The name of the source, unless it is taken.
 pub const FIRST_SOURCE: &str = "agents";

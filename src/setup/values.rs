@@ -9,16 +9,16 @@ use serde_json::{Value, json};
 use super::SetupError;
 use super::files::PlannedFile;
 use super::source::NewSource;
-use crate::api::workload::FOLLOWED_ACCOUNTS;
-use crate::decision::edit::{edit_document, read_documents};
-use crate::git::checkout::MAIN_BRANCH;
-use crate::git::{RepoAddress, is_same_repository};
-use crate::ids::TreePath;
-use crate::manifest::kind_name;
-use crate::manifest::rules::Rules;
-use crate::object::fields::slot;
-use crate::object::{Kind, items};
-use crate::settings::parse_kind_rule;
+use serin_api::workload::FOLLOWED_ACCOUNTS;
+use serin_base::ids::TreePath;
+use serin_base::object::fields::slot;
+use serin_base::object::{Kind, items};
+use serin_controller::settings::parse_kind_rule;
+use serin_git::checkout::MAIN_BRANCH;
+use serin_git::{RepoAddress, is_same_repository};
+use serin_manifest::decision::edit::{edit_document, read_documents};
+use serin_manifest::kind_name;
+use serin_manifest::rules::Rules;
 
 /// It is hidden, so that no source takes it for a manifest.
 pub const VALUES_FILE: &str = ".serin-values.yaml";

@@ -8,28 +8,28 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use serin::clock::{Clock, SystemClock};
-use serin::cluster::Cluster;
-use serin::cluster::simulated::SimulatedCluster;
-use serin::git::mirror::{Mirror, MirrorSettings};
-use serin::git::simulated::SimulatedRepository;
-use serin::git::{Access, NetworkLimits, RepoAddress, Repository, Revision};
-use serin::ids::{BranchName, ClusterName, TreePath};
-use serin::manifest::Namespaces;
-use serin::measure::SimulatedMetrics;
-use serin::object::{Kind, ObjectKey};
-use serin::reconcile::daemon::{Daemon, StopReason};
-use serin::reconcile::leader::{Elector, HolderIdentity, Leadership};
-use serin::reconcile::sources::Source;
-use serin::reconcile::{Controller, ControllerOptions};
-use serin::settings::SourceOptions;
-use serin::simulation::Simulation;
-use serin::telemetry::Metrics;
-use serin::web::Health;
-use serin::workload::WorkloadSettings;
+use serin_base::ids::{BranchName, ClusterName, TreePath};
+use serin_base::object::{Kind, ObjectKey};
+use serin_cluster::Cluster;
+use serin_cluster::simulated::SimulatedCluster;
+use serin_controller::reconcile::daemon::{Daemon, StopReason};
+use serin_controller::reconcile::leader::{Elector, HolderIdentity, Leadership};
+use serin_controller::reconcile::sources::Source;
+use serin_controller::reconcile::{Controller, ControllerOptions};
+use serin_controller::settings::SourceOptions;
+use serin_controller::simulation::Simulation;
+use serin_controller::telemetry::Metrics;
+use serin_controller::web::Health;
+use serin_git::mirror::{Mirror, MirrorSettings};
+use serin_git::simulated::SimulatedRepository;
+use serin_git::{Access, NetworkLimits, RepoAddress, Repository, Revision};
+use serin_io::clock::{Clock, SystemClock};
+use serin_manifest::Namespaces;
+use serin_measure::SimulatedMetrics;
+use serin_workload::WorkloadSettings;
 use tokio::sync::oneshot;
 
-use crate::support::until;
+use serin_test_support::until;
 
 const PACK: &str = "apiVersion: omnia.altairalabs.ai/v1alpha1
 kind: PromptPack

@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use serin::ids::TreePath;
-use serin::manifest::{LoadedFile, Rules, assemble, is_manifest, load_file};
+use serin_base::ids::TreePath;
+use serin_manifest::{LoadedFile, Rules, assemble, is_manifest, load_file};
 
 use crate::cli::program::{serin, serin_in};
 

@@ -5,8 +5,6 @@
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
-mod support;
-
 mod architecture;
 mod bad_input;
 mod cli;
@@ -20,7 +18,6 @@ mod e2e;
 mod examples;
 mod fault_search;
 mod faults;
-mod fuzz_corpus;
 mod git;
 mod git_host;
 mod install;

@@ -4,13 +4,13 @@ use std::path::Path;
 
 use futures::FutureExt as _;
 
-use crate::git::Repository as _;
-use crate::git::checkout::Checkout;
-use crate::ids::{CommitSha, TreePath};
-use crate::manifest::load::load_file;
-use crate::manifest::{Desired, assemble};
-use crate::object::Kind;
-use crate::settings::SourceOptions;
+use serin_base::ids::{CommitSha, TreePath};
+use serin_base::object::Kind;
+use serin_controller::settings::SourceOptions;
+use serin_git::Repository as _;
+use serin_git::checkout::Checkout;
+use serin_manifest::load::load_file;
+use serin_manifest::{Desired, assemble};
 
 /// The last common commit with the branch that Serin follows, as the clone knows it. Without that
 /// branch, the last commit.

@@ -9,13 +9,13 @@ use crate::cli::check::{is_stdin, unreadable};
 use crate::cli::common::connect::repository_failure;
 use crate::cli::common::overlay::load_checkout;
 use crate::cli::exit::{ExitStatus, Failure, not_found, usage};
-use crate::git::IgnoreFiles;
-use crate::git::checkout::Checkout;
-use crate::git::working_tree::{WorkingTree, WorkingTreeFiles, read_file};
-use crate::ids::TreePath;
-use crate::manifest::{Assembly, Desired, LoadedFile, SourceUsage, is_manifest};
-use crate::reconcile::sources::LoadedCommit;
-use crate::settings::SourceOptions;
+use serin_base::ids::TreePath;
+use serin_controller::reconcile::sources::LoadedCommit;
+use serin_controller::settings::SourceOptions;
+use serin_git::IgnoreFiles;
+use serin_git::checkout::Checkout;
+use serin_git::working_tree::{WorkingTree, WorkingTreeFiles, read_file};
+use serin_manifest::{Assembly, Desired, LoadedFile, SourceUsage, is_manifest};
 
 /// The name of stdin in reports, and its path.
 const STDIN: (&str, &str) = ("<stdin>", "/dev/stdin");

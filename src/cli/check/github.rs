@@ -3,8 +3,8 @@
 //! <https://docs.github.com/actions/reference/workflow-commands-for-github-actions>
 
 use crate::cli::check::{CheckReport, text};
-use crate::manifest::Diagnostic;
-use crate::text::without_controls;
+use serin_base::text::without_controls;
+use serin_manifest::Diagnostic;
 
 pub(super) fn render(report: &CheckReport) -> String {
     let mut commands: String = report.findings.iter().map(command).collect();

@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use crate::cli::check::CheckReport;
-use crate::manifest::{Diagnostic, DiagnosticSeverity};
+use serin_manifest::{Diagnostic, DiagnosticSeverity};
 
 const VERSION: u32 = 1;
 

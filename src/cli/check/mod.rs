@@ -18,7 +18,6 @@ use std::sync::Arc;
 
 use clap::ValueEnum;
 
-use crate::api::workload::WORKLOAD_KINDS;
 use crate::cli::check::files::CheckedFiles;
 use crate::cli::common::overlay::check_overlay;
 use crate::cli::common::paint::Paint;
@@ -26,21 +25,22 @@ use crate::cli::common::recorded_sources::{PATH, Reach, with_recorded_settings};
 use crate::cli::common::source::find_source;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::{print_note, print_result};
-use crate::git::working_tree::{WorkingTree, WorkingTreeError, read_file};
-use crate::ids::TreePath;
-use crate::manifest::checks::adoption::adoption_notes;
-use crate::manifest::checks::adoption::placeholders::placeholder_notes;
-use crate::manifest::checks::notes::manifest_notes;
-use crate::manifest::{
+use crate::setup::values::VALUES_FILE;
+use serin_api::workload::WORKLOAD_KINDS;
+use serin_base::ids::TreePath;
+use serin_base::object::{Kind, ObjectKey};
+use serin_cluster::policy::{Policies, PolicyFile, check_policies};
+use serin_controller::settings::resolve::load;
+use serin_controller::settings::{Environment, GivenSettings, SettingsUse, SourceOptions, setting_flags};
+use serin_engine::input::freeze::{FREEZE_FILE, Freeze, WRONG_FREEZE_FILES};
+use serin_git::working_tree::{WorkingTree, WorkingTreeError, read_file};
+use serin_manifest::checks::adoption::adoption_notes;
+use serin_manifest::checks::adoption::placeholders::placeholder_notes;
+use serin_manifest::checks::notes::manifest_notes;
+use serin_manifest::{
     Desired, Diagnostic, DiagnosticSeverity, POLICY_FILE, check_edits, check_images, check_references,
     propose_all_kinds, restart_note,
 };
-use crate::object::{Kind, ObjectKey};
-use crate::policy::{Policies, PolicyFile, check_policies};
-use crate::rollout::input::freeze::{FREEZE_FILE, Freeze, WRONG_FREEZE_FILES};
-use crate::settings::resolve::load;
-use crate::settings::{Environment, GivenSettings, SettingsUse, SourceOptions, setting_flags};
-use crate::setup::values::VALUES_FILE;
 
 pub use crate::cli::check::before::{behind_note, commit_before};
 

@@ -8,12 +8,12 @@ use crate::cli::common::connect::repository_failure;
 use crate::cli::common::published_packs::PublishedPacks;
 use crate::cli::common::runtime::single_thread_runtime;
 use crate::cli::exit::Failure;
-use crate::git::RepositoryError;
-use crate::git::checkout::Checkout;
-use crate::ids::TreePath;
-use crate::manifest::{Desired, Diagnostic, add_positions};
-use crate::object::Kind;
-use crate::settings::SourceOptions;
+use serin_base::ids::TreePath;
+use serin_base::object::Kind;
+use serin_controller::settings::SourceOptions;
+use serin_git::RepositoryError;
+use serin_git::checkout::Checkout;
+use serin_manifest::{Desired, Diagnostic, add_positions};
 
 /// Compares `desired`, the manifests at `paths`, with the branch that Serin follows, as the clone
 /// at `root` knows it. Without that branch, compares with the last commit.

@@ -7,7 +7,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 
 use crate::cli::check::{CheckReport, github};
-use crate::manifest::{CheckRule, Diagnostic, DiagnosticSeverity};
+use serin_manifest::{CheckRule, Diagnostic, DiagnosticSeverity};
 
 /// GitHub rejects a file with more results.
 pub(super) const MAX_RESULTS: usize = 25_000;

@@ -1,5 +1,5 @@
 use super::*;
-use crate::manifest::{CheckRule, Position, Snippet};
+use serin_manifest::{CheckRule, Position, Snippet};
 
 fn finding(file: &str, severity: DiagnosticSeverity, message: &str) -> Diagnostic {
     Diagnostic {

@@ -2,8 +2,8 @@
 
 use crate::cli::check::CheckReport;
 use crate::cli::common::paint::Paint;
-use crate::manifest::{Diagnostic, DiagnosticSeverity};
-use crate::text::counted;
+use serin_base::text::counted;
+use serin_manifest::{Diagnostic, DiagnosticSeverity};
 
 pub(super) fn render(report: &CheckReport, paint: Paint) -> String {
     let findings: String = report.findings.iter().map(|finding| render_finding(finding, paint)).collect();

@@ -8,14 +8,14 @@ use crate::cli::common::status_branches::{ClusterRecords, named_branch, status_p
 use crate::cli::exit::{ExitStatus, Failure, not_found};
 use crate::cli::output::print_note;
 use crate::cli::status::{AgentInCluster, live_agent, status_on_branch};
-use crate::clock::{Clock, SystemClock};
-use crate::git::is_same_repository;
-use crate::ids::{AgentKey, BranchName, ClusterName, CommitSha, TreePath};
-use crate::report::applied::SourceRecord;
-use crate::report::status::AgentStatus;
-use crate::report::{ClusterRecord, DecidedDirectory, SourceStatus};
-use crate::rollout::input::freeze::{ActiveFreeze, FREEZE_FILE, Freeze, active_freeze};
-use crate::settings::{Environment, GivenSettings};
+use serin_base::ids::{AgentKey, BranchName, ClusterName, CommitSha, TreePath};
+use serin_controller::settings::{Environment, GivenSettings};
+use serin_engine::input::freeze::{ActiveFreeze, FREEZE_FILE, Freeze, active_freeze};
+use serin_git::is_same_repository;
+use serin_io::clock::{Clock, SystemClock};
+use serin_report::applied::SourceRecord;
+use serin_report::status::AgentStatus;
+use serin_report::{ClusterRecord, DecidedDirectory, SourceStatus};
 
 /// The cluster that decides about a file, as far as it is known.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

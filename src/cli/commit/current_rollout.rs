@@ -3,15 +3,15 @@
 //! A promotion or a resume names one rollout. Right after a push or a deploy, the status still has
 //! the previous one, so the commit would be about the wrong version.
 
-use crate::api::prompt_pack::is_same_version;
-use crate::api::workload::revert_paths;
 use crate::cli::commit::{AgentInGit, nothing_to_do};
 use crate::cli::common::clone::UserClone;
 use crate::cli::exit::{ExitStatus, Failure};
-use crate::ids::CommitSha;
-use crate::report::status::{AgentCondition, RolloutStatus};
-use crate::rollout::state::followed::DeployRecord;
-use crate::rollout::status::verdict::released::WORKLOAD_JUST_CHANGED;
+use serin_api::prompt_pack::is_same_version;
+use serin_api::workload::revert_paths;
+use serin_base::ids::CommitSha;
+use serin_engine::state::followed::DeployRecord;
+use serin_engine::status::verdict::released::WORKLOAD_JUST_CHANGED;
+use serin_report::status::{AgentCondition, RolloutStatus};
 
 impl AgentInGit {
     /// Checks that the rollout in progress is for the newest version. For a followed Deployment,
@@ -102,7 +102,7 @@ mod tests {
 
     use super::*;
     use crate::cli::commit::tests::agent;
-    use crate::ids::{Digest, RolloutId};
+    use serin_base::ids::{Digest, RolloutId};
 
     const FIRST: &str = "1111111111111111";
     const HOTFIX: &str = "2222222222222222";

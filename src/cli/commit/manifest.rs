@@ -5,10 +5,6 @@ use std::sync::Arc;
 
 use serde_json::json;
 
-use crate::api::Version;
-use crate::api::preset::{self, Preset};
-use crate::api::version::content::VersionContent;
-use crate::api::workload::{WORKLOAD, adopts_objects, deployment_of, with_template_of};
 use crate::cli::commit::PlannedCommit;
 use crate::cli::common::clone::{FileContents, UserClone, not_ready};
 use crate::cli::common::connect::repository_failure;
@@ -17,25 +13,32 @@ use crate::cli::common::overlay::{with_build_hint, write_failure};
 use crate::cli::common::selection::Selection;
 use crate::cli::exit::Failure;
 use crate::cli::output::print_note;
-use crate::cluster::simulated::with_defaults;
-use crate::decision::by_hand::{ManualEdit, ManualOutcome, title};
-use crate::decision::commit_files::{CommitFiles, RestoreTarget};
-use crate::decision::content::{ContentEdit, ContentNeed, ContentReturn, ContentRevert, EarlierContent, SharedContent};
-use crate::decision::edit::{Blocked, find_object};
-use crate::decision::lost_objects::{LostObject, NeededObject};
-use crate::git::RepositoryError;
-use crate::git::checkout::Checkout;
-use crate::ids::{AgentKey, BlobId, CommitSha, TreePath};
-use crate::manifest::{KindRule, has_invalid_candidate, users_of};
-use crate::object::{Object, ObjectKey};
-use crate::policy::{Request, Verdict};
-use crate::reconcile::sources::manifest_history::{last_change, restore_proven_pods};
-use crate::reconcile::sources::{LoadedCommit, Source};
-use crate::render::{BuiltEdit, Overlay, StableVersions};
-use crate::rollout::state::recorded::RolloutState;
-use crate::settings::resolve::load;
-use crate::settings::{Environment, GivenSettings, SettingsUse, SourceOptions};
-use crate::text::some_of;
+use serin_api::Version;
+use serin_api::preset;
+use serin_api::preset::Preset;
+use serin_api::version::content::VersionContent;
+use serin_api::workload::{WORKLOAD, adopts_objects, deployment_of, with_template_of};
+use serin_base::ids::{AgentKey, BlobId, CommitSha, TreePath};
+use serin_base::object::{Object, ObjectKey};
+use serin_base::text::some_of;
+use serin_cluster::policy::{Request, Verdict};
+use serin_cluster::simulated::with_defaults;
+use serin_controller::reconcile::sources::manifest_history::{last_change, restore_proven_pods};
+use serin_controller::reconcile::sources::{LoadedCommit, Source};
+use serin_controller::settings::resolve::load;
+use serin_controller::settings::{Environment, GivenSettings, SettingsUse, SourceOptions};
+use serin_engine::state::recorded::RolloutState;
+use serin_git::RepositoryError;
+use serin_git::checkout::Checkout;
+use serin_manifest::decision::by_hand::{ManualEdit, ManualOutcome, title};
+use serin_manifest::decision::commit_files::{CommitFiles, RestoreTarget};
+use serin_manifest::decision::content::{
+    ContentEdit, ContentNeed, ContentReturn, ContentRevert, EarlierContent, SharedContent,
+};
+use serin_manifest::decision::edit::{Blocked, find_object};
+use serin_manifest::decision::lost_objects::{LostObject, NeededObject};
+use serin_manifest::{KindRule, has_invalid_candidate, users_of};
+use serin_revert::render::{BuiltEdit, Overlay, StableVersions};
 
 pub(super) struct AgentManifest {
     pub(super) agent: AgentKey,

@@ -8,11 +8,11 @@ use crate::cli::commit::cluster::DecidingCluster;
 use crate::cli::common::clone::UserClone;
 use crate::cli::common::runtime::single_thread_runtime;
 use crate::cli::exit::{Failure, usage};
-use crate::decision::request::request_text;
-use crate::git::{Access, RepoAddress};
-use crate::git_host::{GitHost, HostProgram};
-use crate::ids::BranchName;
-use crate::settings::{Environment, GivenSettings, load_host};
+use serin_base::ids::BranchName;
+use serin_controller::settings::{Environment, GivenSettings, load_host};
+use serin_git::host::{GitHost, HostProgram};
+use serin_git::{Access, RepoAddress};
+use serin_manifest::decision::request::request_text;
 
 const TYPE: &str = "sources[].host.type";
 

@@ -2,8 +2,8 @@ use jiff::Timestamp;
 use serde_json::json;
 
 use super::*;
-use crate::decision::version_fields;
-use crate::ids::Weight;
+use serin_base::ids::Weight;
+use serin_manifest::decision::version_fields;
 
 /// An agent in git, whose rollout is at its first step. Without a version, it has no candidate.
 pub fn agent(candidate: &str) -> AgentInGit {

@@ -1,11 +1,11 @@
 //! Finds the revert of a rejected version, and the files that undo it.
 
 use super::AgentInGit;
-use crate::api::workload::revert_paths;
 use crate::cli::common::clone::{FileContents, UserClone, not_ready};
 use crate::cli::exit::Failure;
-use crate::decision::by_hand::ManualOutcome;
-use crate::ids::{CommitSha, TreePath};
+use serin_api::workload::revert_paths;
+use serin_base::ids::{CommitSha, TreePath};
+use serin_manifest::decision::by_hand::ManualOutcome;
 
 /// The commit that has removed the last rejected version of a followed Deployment from git.
 #[derive(Clone, Debug)]

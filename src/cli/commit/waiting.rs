@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep};
 use crate::cli::commit::{AgentInGit, nothing_to_do};
 use crate::cli::exit::Failure;
 use crate::cli::output::print_note;
-use crate::ids::CommitSha;
+use serin_base::ids::CommitSha;
 
 const SLOW_GIT: Duration = Duration::from_secs(10);
 /// Enough for the default poll interval, and for the rollback of an earlier candidate.

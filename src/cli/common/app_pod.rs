@@ -3,18 +3,18 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use crate::api::analysis::provider_text::parse_url;
-use crate::api::pods::owns_pod;
-use crate::api::workload::{
-    STABLE_SUFFIX, Workload, followed_deployment, pod_source, referenced_kind, service_hosts, service_name,
-};
 use crate::cli::common::connect::cluster_failure;
 use crate::cli::exit::{ExitStatus, Failure, not_found};
-use crate::cluster::ClusterReader as _;
-use crate::cluster::api_server::{AccessRight, ApiServer};
-use crate::measure::conversation::AgentServer;
-use crate::measure::port_forward::ForwardedPort;
-use crate::object::{Kind, Object, ObjectKey, items};
+use serin_api::analysis::provider_text::parse_url;
+use serin_api::pods::owns_pod;
+use serin_api::workload::{
+    STABLE_SUFFIX, Workload, followed_deployment, pod_source, referenced_kind, service_hosts, service_name,
+};
+use serin_base::object::{Kind, Object, ObjectKey, items};
+use serin_cluster::ClusterReader as _;
+use serin_cluster::api_server::{AccessRight, ApiServer};
+use serin_measure::conversation::AgentServer;
+use serin_measure::port_forward::ForwardedPort;
 
 /// Verbs and resources. A WebSocket needs `get`, and on newer API servers `create` too.
 pub const FORWARDING_RIGHTS: [(&str, &str); 3] =

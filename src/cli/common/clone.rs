@@ -11,10 +11,10 @@ use std::process::Command;
 use crate::cli::common::connect::{TemporaryDirectory, repository_failure};
 use crate::cli::common::user_git::{read_git, run_git, user_git};
 use crate::cli::exit::{ExitStatus, Failure, usage};
-use crate::git::checkout::Checkout;
-use crate::ids::{BranchName, CommitSha, TreePath};
-use crate::text::counted;
-use crate::text::without_controls;
+use serin_base::ids::{BranchName, CommitSha, TreePath};
+use serin_base::text::counted;
+use serin_base::text::without_controls;
+use serin_git::checkout::Checkout;
 
 /// How much of the history a command needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

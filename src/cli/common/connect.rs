@@ -4,14 +4,14 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::chain::Chain;
 use crate::cli::exit::{ExitStatus, Failure, not_found, usage};
-use crate::cluster::ClusterError;
-use crate::cluster::api_server::{ApiServer, ApiServerOptions, Connection};
-use crate::git::RepositoryError;
-use crate::git::mirror::Mirror;
-use crate::settings::validated::{Settings, SourceSettings};
-use crate::settings::{ClusterAccess, Environment, GivenSettings};
+use serin_base::chain::Chain;
+use serin_cluster::ClusterError;
+use serin_cluster::api_server::{ApiServer, ApiServerOptions, Connection};
+use serin_controller::settings::validated::{Settings, SourceSettings};
+use serin_controller::settings::{ClusterAccess, Environment, GivenSettings};
+use serin_git::RepositoryError;
+use serin_git::mirror::Mirror;
 
 /// How long a person waits for the cluster.
 pub const CLUSTER_TIMEOUT: Duration = Duration::from_secs(20);
@@ -123,7 +123,7 @@ mod tests {
 
     #[test]
     fn settings_choose_the_connection() {
-        use crate::manifest::Namespaces;
+        use serin_manifest::Namespaces;
         let access = |context: Option<&str>| ClusterAccess::Kubernetes {
             kubeconfig: None,
             context: context.map(str::to_owned),

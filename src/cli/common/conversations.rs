@@ -8,14 +8,14 @@ use std::path::Path;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
-use crate::api::analysis::conversation::{JudgeApi, JudgeModel};
 use crate::cli::exit::{Failure, not_found, usage};
 use crate::cli::output::print_note;
-use crate::encoding::text_of;
-use crate::manifest::workload::prompt::prompt_in_file;
-use crate::measure::Credentials;
-use crate::measure::conversation::MAX_PROMPT_BYTES;
-use crate::object::{Kind, Object, ObjectKey};
+use serin_api::analysis::conversation::{JudgeApi, JudgeModel};
+use serin_base::encoding::text_of;
+use serin_base::object::{Kind, Object, ObjectKey};
+use serin_manifest::workload::prompt::prompt_in_file;
+use serin_measure::Credentials;
+use serin_measure::conversation::MAX_PROMPT_BYTES;
 
 pub const JUDGE_KEY: &str = "SERIN_JUDGE_API_KEY";
 

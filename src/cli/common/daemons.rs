@@ -7,21 +7,21 @@ use futures::future::join_all;
 use jiff::Timestamp;
 use serde_json::Value;
 
-use crate::api::names::{ABANDONED_KEY, SOURCE_LABEL, SOURCES_LABEL, sources_config};
-use crate::chain::Chain;
 use crate::cli::common::selection::Selection;
-use crate::clock::{Clock, SystemClock};
-use crate::cluster::api_server::ApiServer;
-use crate::cluster::{ClusterError, ClusterReader as _};
-use crate::git::is_same_repository;
-use crate::ids::{AgentKey, SourceName};
-use crate::manifest::Namespaces;
-use crate::object::{Kind, Object, ObjectKey};
-use crate::reconcile::leader::unheld_since;
-use crate::report::applied::SourceRecord;
-use crate::report::status::AgentStatus;
-use crate::report::times::absolute;
-use crate::report::{SourceStatus, SourcesStatus, missing_agents, problem_of};
+use serin_api::names::{ABANDONED_KEY, SOURCE_LABEL, SOURCES_LABEL, sources_config};
+use serin_base::chain::Chain;
+use serin_base::ids::{AgentKey, SourceName};
+use serin_base::object::{Kind, Object, ObjectKey};
+use serin_cluster::api_server::ApiServer;
+use serin_cluster::{ClusterError, ClusterReader as _};
+use serin_controller::reconcile::leader::unheld_since;
+use serin_git::is_same_repository;
+use serin_io::clock::{Clock, SystemClock};
+use serin_manifest::Namespaces;
+use serin_report::applied::SourceRecord;
+use serin_report::status::AgentStatus;
+use serin_report::times::absolute;
+use serin_report::{SourceStatus, SourcesStatus, missing_agents, problem_of};
 
 /// What is known of each Serin in the cluster. Usually there is one.
 #[derive(Clone, Debug, Default)]

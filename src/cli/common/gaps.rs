@@ -1,10 +1,10 @@
 //! What the analyses in the manifests of an agent do not check.
 
-use crate::api::AgentRuntime;
-use crate::api::analysis::RolloutAnalysis;
-use crate::api::analysis::coverage::not_checked;
-use crate::api::workload::RolloutMode;
-use crate::object::{Kind, Object, ObjectKey};
+use serin_api::AgentRuntime;
+use serin_api::analysis::RolloutAnalysis;
+use serin_api::analysis::coverage::not_checked;
+use serin_api::workload::RolloutMode;
+use serin_base::object::{Kind, Object, ObjectKey};
 
 /// `None` also if `find` lacks a template.
 pub fn gaps_of(agent: &Object, find: impl Fn(&ObjectKey) -> Option<Object>) -> Option<String> {

@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::apply::tracked_by;
 use crate::cli::common::connect::cluster_failure;
 use crate::cli::exit::Failure;
-use crate::cluster::{ClusterError, ClusterReader};
-use crate::manifest::{Desired, Namespaces};
-use crate::object::{Kind, Object};
-use crate::reconcile::sources::LoadedCommit;
-use crate::reconcile::sync::synced_kinds;
+use serin_base::object::{Kind, Object};
+use serin_cluster::{ClusterError, ClusterReader};
+use serin_controller::reconcile::sources::LoadedCommit;
+use serin_controller::reconcile::sync::synced_kinds;
+use serin_manifest::apply::tracked_by;
+use serin_manifest::{Desired, Namespaces};
 
 /// What was read from a cluster.
 #[derive(Default)]

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use crate::git::{Repository, RepositoryError};
-use crate::ids::CommitSha;
-use crate::reconcile::sources::{LoadedCommit, Source};
-use crate::settings::SourceOptions;
+use serin_base::ids::CommitSha;
+use serin_controller::reconcile::sources::{LoadedCommit, Source};
+use serin_controller::settings::SourceOptions;
+use serin_git::{Repository, RepositoryError};
 
 /// The manifests of one commit, and the source that can read their files and their history.
 pub struct LoadedSource {

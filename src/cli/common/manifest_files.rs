@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use crate::cli::exit::{ExitStatus, Failure};
-use crate::git::working_tree::{WorkingTree, WorkingTreeFiles};
-use crate::ids::TreePath;
-use crate::manifest::is_manifest;
+use serin_base::ids::TreePath;
+use serin_git::working_tree::{WorkingTree, WorkingTreeFiles};
+use serin_manifest::is_manifest;
 
 /// The manifests at or below a path, with their names.
 pub fn manifests_below(path: &Path) -> Result<BTreeMap<TreePath, PathBuf>, Failure> {

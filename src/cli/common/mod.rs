@@ -16,7 +16,7 @@ pub(super) mod paint;
 pub(super) mod published_packs;
 pub(super) mod recorded_sources;
 pub mod rendered;
-pub(super) mod rollout_row;
+pub mod rollout_row;
 pub(super) mod runtime;
 pub(super) mod selection;
 pub(super) mod signals;

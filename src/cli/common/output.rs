@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use crate::cli::common::paint::Paint;
 use crate::cli::exit::{ExitStatus, Failure};
-use crate::text::without_controls;
+use serin_base::text::without_controls;
 
 /// Prints a result, and adds a final line break if `text` has none.
 ///

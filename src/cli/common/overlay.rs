@@ -8,12 +8,12 @@ use futures::FutureExt as _;
 use crate::cli::common::connect::repository_failure;
 use crate::cli::common::loaded_source::LoadedSource;
 use crate::cli::exit::{ExitStatus, Failure};
-use crate::git::checkout::Checkout;
-use crate::manifest::{CheckRule, Diagnostic, about_field, add_positions, unresolved};
-use crate::object::ObjectKey;
-use crate::reconcile::sources::LoadedCommit;
-use crate::render::{StaleReference, WriteFailure};
-use crate::settings::SourceOptions;
+use serin_base::object::ObjectKey;
+use serin_controller::reconcile::sources::LoadedCommit;
+use serin_controller::settings::SourceOptions;
+use serin_git::checkout::Checkout;
+use serin_manifest::{CheckRule, Diagnostic, about_field, add_positions, unresolved};
+use serin_revert::render::{StaleReference, WriteFailure};
 
 /// For how many agents edits are tried. Each can take builds.
 const MAX_TRIED: usize = 20;

@@ -4,15 +4,15 @@ use std::collections::BTreeSet;
 use std::slice;
 use std::sync::Arc;
 
-use crate::apply::{PackInUse, PacksInUse, is_same_version};
 use crate::cli::common::loaded_source::LoadedSource;
-use crate::git::{Repository, RepositoryError};
-use crate::ids::CommitSha;
-use crate::manifest::checks::references::changed_in_use;
-use crate::manifest::{Desired, Diagnostic};
-use crate::object::{Kind, Object, ObjectKey};
-use crate::reconcile::sources::{LoadedCommit, Source};
-use crate::settings::SourceOptions;
+use serin_base::ids::CommitSha;
+use serin_base::object::{Kind, Object, ObjectKey};
+use serin_controller::reconcile::sources::{LoadedCommit, Source};
+use serin_controller::settings::SourceOptions;
+use serin_git::{Repository, RepositoryError};
+use serin_manifest::apply::{PackInUse, PacksInUse, is_same_version};
+use serin_manifest::checks::references::changed_in_use;
+use serin_manifest::{Desired, Diagnostic};
 
 /// The versions that agents use at a commit.
 pub struct PublishedPacks {

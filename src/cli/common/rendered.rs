@@ -6,9 +6,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::cli::common::exit::{ExitStatus, Failure, not_found};
-use crate::decision::edit::read_objects;
-use crate::ids::TreePath;
-use crate::object::Object;
+use serin_base::ids::TreePath;
+use serin_base::object::Object;
+use serin_manifest::decision::edit::read_objects;
 
 /// Enough for a chart with large CRDs.
 const MAX_MIB: usize = 32;

@@ -3,14 +3,14 @@
 use jiff::Timestamp;
 use serde::Serialize;
 
-use crate::api::names::candidate_deployment;
 use crate::cli::common::paint::Paint;
-use crate::cluster::simulated::SimulatedCluster;
-use crate::ids::{AgentKey, Weight};
-use crate::object::{Kind, ObjectKey};
-use crate::report::PodCounts;
-use crate::report::view::AgentView;
-use crate::simulation::pack_version;
+use serin_api::names::candidate_deployment;
+use serin_base::ids::{AgentKey, Weight};
+use serin_base::object::{Kind, ObjectKey};
+use serin_cluster::simulated::SimulatedCluster;
+use serin_controller::simulation::pack_version;
+use serin_report::PodCounts;
+use serin_report::view::AgentView;
 
 /// The usual width of the step column.
 pub const STEP_WIDTH: usize = 18;

@@ -1,11 +1,11 @@
 //! Which agents a command is about.
 
 use crate::cli::exit::{ExitStatus, Failure, not_found};
-use crate::ids::AgentKey;
-use crate::manifest::{check_label_value, check_qualified_name};
-use crate::object::{LabelOperator, LabelSelector, SelectorRequirement};
-use crate::report::status::AgentStatus;
-use crate::spelling::nearest;
+use serin_base::ids::AgentKey;
+use serin_base::object::{LabelOperator, LabelSelector, SelectorRequirement};
+use serin_base::spelling::nearest;
+use serin_manifest::{check_label_value, check_qualified_name};
+use serin_report::status::AgentStatus;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Selection {

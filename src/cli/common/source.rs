@@ -1,12 +1,12 @@
 //! Which source of the settings a command works on.
 
-use crate::api::names::ON_EDIT_ANNOTATION;
 use crate::cli::exit::{Failure, usage};
-use crate::ids::AgentKey;
-use crate::manifest::{Desired, OnEdit};
-use crate::settings::parse_source_name;
-use crate::settings::validated::{Settings, SourceSettings};
-use crate::spelling::nearest;
+use serin_api::names::ON_EDIT_ANNOTATION;
+use serin_base::ids::AgentKey;
+use serin_base::spelling::nearest;
+use serin_controller::settings::parse_source_name;
+use serin_controller::settings::validated::{Settings, SourceSettings};
+use serin_manifest::{Desired, OnEdit};
 
 /// Finds the source that `--source` names. Without a name, the settings must have only one source.
 pub fn find_source<'a>(sources: &'a [SourceSettings], name: Option<&str>) -> Result<&'a SourceSettings, Failure> {

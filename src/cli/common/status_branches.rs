@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use crate::cli::common::clone::{CloneDepth, UserClone};
 use crate::cli::common::user_git::read_git;
-use crate::clock::{Clock as _, SystemClock};
-use crate::ids::{BranchName, TreePath};
-use crate::report::ClusterRecord;
-use crate::report::applied::SourceRecord;
-use crate::settings::GivenSettings;
-use crate::status_branch::{CLUSTER, DEFAULT_PREFIX, SOURCES};
-use crate::stored::read_document;
+use serin_base::ids::{BranchName, TreePath};
+use serin_controller::settings::GivenSettings;
+use serin_engine::stored::read_document;
+use serin_io::clock::{Clock as _, SystemClock};
+use serin_report::ClusterRecord;
+use serin_report::applied::SourceRecord;
+use serin_report::status_branch::{CLUSTER, DEFAULT_PREFIX, SOURCES};
 
 /// The status branches of a repository, with the records of their clusters. `None`: an earlier
 /// version of Serin wrote the branch, or the cluster does not run any more.

@@ -5,21 +5,21 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::api::workload::deployment_keys;
 use crate::cli::common::connect::{cluster_failure, connect, connection, with_cluster_timeout};
 use crate::cli::common::runtime::single_thread_runtime;
 use crate::cli::common::selection::Selection;
 use crate::cli::exit::{ExitStatus, Failure, not_found};
 use crate::cli::output::print_note;
-use crate::clock::{Clock as _, SystemClock};
-use crate::cluster::api_server::ApiServer;
-use crate::cluster::{Cluster as _, ClusterError, ClusterReader as _};
-use crate::ids::AgentKey;
-use crate::object::{Kind, MergePatch, Object, ObjectKey, Part};
-use crate::report::status::AgentStatus;
-use crate::report::view::AgentView;
-use crate::rollout::RolloutState;
-use crate::settings::{Environment, GivenSettings};
+use serin_api::workload::deployment_keys;
+use serin_base::ids::AgentKey;
+use serin_base::object::{Kind, MergePatch, Object, ObjectKey, Part};
+use serin_cluster::api_server::ApiServer;
+use serin_cluster::{Cluster as _, ClusterError, ClusterReader as _};
+use serin_controller::settings::{Environment, GivenSettings};
+use serin_engine::RolloutState;
+use serin_io::clock::{Clock as _, SystemClock};
+use serin_report::status::AgentStatus;
+use serin_report::view::AgentView;
 
 /// How long Serin gets to react to an annotation.
 const REACTION_TIME: Duration = Duration::from_secs(15);

@@ -4,7 +4,7 @@ use std::io;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use crate::text::one_line;
+use serin_base::text::one_line;
 
 /// `git` in a directory.
 pub fn user_git(directory: &Path, arguments: &[&str]) -> Command {

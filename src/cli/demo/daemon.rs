@@ -9,22 +9,22 @@ use tokio::runtime::Runtime;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
-use crate::api::names::candidate_deployment;
 use crate::cli::common::runtime::multi_thread_runtime;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::run::{serve_failure, stop_signal};
-use crate::clock::SystemClock;
-use crate::cluster::simulated::{PodBehaviour, SimulatedCluster};
-use crate::ids::{AgentKey, MetricValue};
-use crate::measure::SimulatedMetrics;
-use crate::measurement::request::MeasuredValue;
-use crate::object::{Kind, ObjectKey};
-use crate::reconcile::daemon::StopReason;
-use crate::reconcile::daemon::serve::DaemonProcess;
-use crate::settings::resolve::{LoadedSettings, load};
-use crate::settings::{Environment, GivenSettings, SettingsUse};
-use crate::telemetry::Metrics;
-use crate::workload::AgentSide;
+use serin_api::names::candidate_deployment;
+use serin_base::ids::{AgentKey, MetricValue};
+use serin_base::object::{Kind, ObjectKey};
+use serin_cluster::simulated::{PodBehaviour, SimulatedCluster};
+use serin_controller::reconcile::daemon::StopReason;
+use serin_controller::reconcile::daemon::serve::DaemonProcess;
+use serin_controller::settings::resolve::{LoadedSettings, load};
+use serin_controller::settings::{Environment, GivenSettings, SettingsUse};
+use serin_controller::telemetry::Metrics;
+use serin_io::clock::SystemClock;
+use serin_measure::SimulatedMetrics;
+use serin_measurement::request::MeasuredValue;
+use serin_workload::AgentSide;
 
 /// The namespace and the name of the agent.
 pub(super) const AGENT: (&str, &str) = ("quickstart", "support-agent");

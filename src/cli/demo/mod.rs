@@ -18,9 +18,9 @@ use crate::cli::demo::directory::DemoDirectory;
 use crate::cli::demo::git::{create_repository, git};
 use crate::cli::demo::screen::{Screen, TIMEOUT, print};
 use crate::cli::exit::{ExitStatus, Failure};
-use crate::ids::AgentKey;
-use crate::settings::{GivenSettings, LogSettings};
-use crate::telemetry::start_logging_to;
+use serin_base::ids::AgentKey;
+use serin_controller::settings::{GivenSettings, LogSettings};
+use serin_controller::telemetry::start_logging_to;
 
 const AGENT_MANIFESTS: &str = include_str!("agent.yaml");
 

@@ -14,9 +14,9 @@ use crate::cli::demo::snapshot::AgentSnapshot;
 use crate::cli::demo::tool::DemoTool;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::print_result;
-use crate::clock::{Clock, SystemClock};
-use crate::ids::AgentKey;
-use crate::text::{shorten, without_controls};
+use serin_base::ids::AgentKey;
+use serin_base::text::{shorten, without_controls};
+use serin_io::clock::{Clock, SystemClock};
 
 /// How often the cluster and the config branch are read. Shorter states are not printed.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);

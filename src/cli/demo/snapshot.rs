@@ -2,14 +2,14 @@
 
 use jiff::Timestamp;
 
-use crate::api::names::{VERSION_ANNOTATION, candidate_deployment};
-use crate::api::version::Edit;
 use crate::cli::common::paint::Paint;
 use crate::cli::common::rollout_row::{RolloutRow, STEP_WIDTH, VersionPods, message_of, view_of};
-use crate::cluster::simulated::SimulatedCluster;
-use crate::ids::{AgentKey, CommitSha};
-use crate::object::{Kind, ObjectKey};
-use crate::rollout::state::recorded::RolloutState;
+use serin_api::names::{VERSION_ANNOTATION, candidate_deployment};
+use serin_api::version::Edit;
+use serin_base::ids::{AgentKey, CommitSha};
+use serin_base::object::{Kind, ObjectKey};
+use serin_cluster::simulated::SimulatedCluster;
+use serin_engine::state::recorded::RolloutState;
 
 /// The agent at one moment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -5,11 +5,11 @@ use std::path::Path;
 use crate::cli::demo::daemon::AGENT;
 use crate::cli::demo::git::git;
 use crate::cli::exit::Failure;
-use crate::cluster::simulated::SimulatedCluster;
-use crate::ids::{CommitSha, TreePath};
-use crate::manifest::is_manifest;
-use crate::simulation::FileTexts;
-use crate::simulation::tool::SimulatedTool;
+use serin_base::ids::{CommitSha, TreePath};
+use serin_cluster::simulated::SimulatedCluster;
+use serin_controller::simulation::FileTexts;
+use serin_controller::simulation::tool::SimulatedTool;
+use serin_manifest::is_manifest;
 
 #[derive(Default)]
 pub(super) struct DemoTool {

@@ -8,15 +8,15 @@ use std::time::Duration;
 use futures::{StreamExt as _, stream};
 use serde::{Serialize, Serializer};
 
-use crate::apply::{SyncPlan, as_one_patch, has_other_config_map, remove_additions, write_of_edited_pods};
 use crate::cli::diff::object_diff::ObjectDiff;
-use crate::cluster::{Cluster, ClusterError};
-use crate::manifest::Manifest;
-use crate::object::{Apply, Expect, Kind, Object, ObjectKey};
-use crate::reconcile::sources::LoadedCommit;
-use crate::reconcile::sync::apply_manifest::next_attempt;
-use crate::reconcile::sync::cluster_manifest;
-use crate::reconcile::sync::policies::PolicyReview;
+use serin_base::object::{Apply, Expect, Kind, Object, ObjectKey};
+use serin_cluster::{Cluster, ClusterError};
+use serin_controller::reconcile::sources::LoadedCommit;
+use serin_controller::reconcile::sync::apply_manifest::next_attempt;
+use serin_controller::reconcile::sync::cluster_manifest;
+use serin_controller::reconcile::sync::policies::PolicyReview;
+use serin_manifest::Manifest;
+use serin_manifest::apply::{SyncPlan, as_one_patch, has_other_config_map, remove_additions, write_of_edited_pods};
 
 /// The number of parallel dry runs.
 const PARALLEL: usize = 8;

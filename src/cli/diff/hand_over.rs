@@ -5,23 +5,23 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use serde_json::Value;
 
-use crate::api::names::{MANAGED_BY_LABEL, RESTARTED_AT_ANNOTATION, TRACK_LABEL};
-use crate::api::workload::{AUTOSCALER_KINDS, workload_objects};
-use crate::apply::hand_over::{LiveWorkload, is_mark_of_other_tool, why_not_handed_over};
-use crate::apply::{SyncPlan, tracked_by};
 use crate::cli::diff::entry::{DiffEntry, SyncAction};
 use crate::cli::diff::input::DiffInput;
 use crate::cli::diff::outlook::{ClusterAfterSync, world_after_sync};
-use crate::cluster::{Cluster, ClusterReader};
-use crate::object::fields::{Lists, changes, dotted};
-use crate::object::{Apply, CONTROLLER_ANNOTATION, Kind, Object, ObjectKey};
-use crate::reconcile::PassError;
-use crate::reconcile::sync::cluster_manifest;
-use crate::rollout::Write;
-use crate::rollout::engine::evaluate;
-use crate::rollout::input::world::World;
-use crate::rollout::writes::adoption;
-use crate::text::some_of;
+use serin_api::names::{MANAGED_BY_LABEL, RESTARTED_AT_ANNOTATION, TRACK_LABEL};
+use serin_api::workload::{AUTOSCALER_KINDS, workload_objects};
+use serin_base::object::fields::{Lists, changes, dotted};
+use serin_base::object::{Apply, CONTROLLER_ANNOTATION, Kind, Object, ObjectKey};
+use serin_base::text::some_of;
+use serin_cluster::{Cluster, ClusterReader};
+use serin_controller::reconcile::PassError;
+use serin_controller::reconcile::sync::cluster_manifest;
+use serin_engine::Write;
+use serin_engine::engine::evaluate;
+use serin_engine::input::world::World;
+use serin_engine::writes::adoption;
+use serin_manifest::apply::hand_over::{LiveWorkload, is_mark_of_other_tool, why_not_handed_over};
+use serin_manifest::apply::{SyncPlan, tracked_by};
 
 /// The adoptions that a sync would start.
 #[derive(Default)]

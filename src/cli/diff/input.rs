@@ -3,8 +3,6 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use crate::apply::ownership::{SourceView, SourceViews};
-use crate::apply::{SyncPlan, stop_large_prune};
 use crate::cli::check::behind_note;
 use crate::cli::common::connect::{CommandMirror, command_mirror, repository_failure};
 use crate::cli::common::live_objects::LiveObjects;
@@ -13,14 +11,16 @@ use crate::cli::common::source::source_of;
 use crate::cli::diff::DiffArgs;
 use crate::cli::exit::{Failure, usage};
 use crate::cli::output::print_note;
-use crate::git::checkout::Checkout;
-use crate::git::{Repository, RepositoryError, Revision};
-use crate::ids::{BranchName, CommitSha, SourceName};
-use crate::object::ObjectKey;
-use crate::reconcile::sources::{LoadedCommit, Source};
-use crate::settings::resolve::load;
-use crate::settings::validated::{Settings, SourceSettings};
-use crate::settings::{Environment, GivenSettings, SettingsUse};
+use serin_base::ids::{BranchName, CommitSha, SourceName};
+use serin_base::object::ObjectKey;
+use serin_controller::reconcile::sources::{LoadedCommit, Source};
+use serin_controller::settings::resolve::load;
+use serin_controller::settings::validated::{Settings, SourceSettings};
+use serin_controller::settings::{Environment, GivenSettings, SettingsUse};
+use serin_git::checkout::Checkout;
+use serin_git::{Repository, RepositoryError, Revision};
+use serin_manifest::apply::ownership::{SourceView, SourceViews};
+use serin_manifest::apply::{SyncPlan, stop_large_prune};
 
 /// Where the name of the source comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

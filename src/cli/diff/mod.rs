@@ -1,6 +1,6 @@
 //! `serin diff`: shows what a push would change in the cluster.
 //!
-//! It makes the same plan as the daemon ([`crate::apply::plan_sync`]) and tries each write as a dry
+//! It makes the same plan as the daemon ([`serin_manifest::apply::plan_sync`]) and tries each write as a dry
 //! run. So the result includes defaults, CEL rules and admission webhooks.
 //!
 //! It never writes to the cluster or to git, and never prints a value of a Secret.
@@ -19,11 +19,6 @@ use std::sync::Arc;
 
 use clap::ValueEnum;
 
-use crate::api::version::{OnEdit, skipped_edit};
-use crate::api::workload::{RolloutMode, WorkloadOwner, followed_deployment, stable_name, tested_workload};
-use crate::apply::packs_in_use::refuse_pack_edits;
-use crate::apply::plan::KeptFields as _;
-use crate::apply::{release_with_agents, tracked_by};
 use crate::cli::common::connect::{connect, connection_of, with_cluster_timeout};
 use crate::cli::common::live_objects::LiveObjects;
 use crate::cli::common::overlay::revealing_notes;
@@ -37,20 +32,25 @@ use crate::cli::diff::outlook::{ClusterAfterSync, outlook};
 use crate::cli::diff::report::DiffReport;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::{print_note, print_result};
-use crate::clock::{Clock, SystemClock};
-use crate::cluster::Cluster;
-use crate::ids::AgentKey;
-use crate::manifest::{Diagnostic, restart_note};
-use crate::object::{Kind, Object, ObjectKey};
-use crate::reconcile::PassError;
-use crate::reconcile::follow::live::{foreign, joined};
-use crate::reconcile::sync::live_reader::of_unused_kinds;
-use crate::reconcile::sync::{UNREADABLE, plan_whole, synced_kinds};
-use crate::report::AgentCondition;
-use crate::report::preset::ResolvedPreset;
-use crate::rollout::routing::owned_fields::RoutedFields;
-use crate::rollout::rules::on_edit::rolls_out_edits;
-use crate::settings::{Environment, GivenSettings, setting_flags};
+use serin_api::version::{OnEdit, skipped_edit};
+use serin_api::workload::{RolloutMode, WorkloadOwner, followed_deployment, stable_name, tested_workload};
+use serin_base::ids::AgentKey;
+use serin_base::object::{Kind, Object, ObjectKey};
+use serin_cluster::Cluster;
+use serin_controller::reconcile::PassError;
+use serin_controller::reconcile::follow::live::{foreign, joined};
+use serin_controller::reconcile::sync::live_reader::of_unused_kinds;
+use serin_controller::reconcile::sync::{UNREADABLE, plan_whole, synced_kinds};
+use serin_controller::settings::{Environment, GivenSettings, setting_flags};
+use serin_engine::routing::owned_fields::RoutedFields;
+use serin_engine::rules::on_edit::rolls_out_edits;
+use serin_io::clock::{Clock, SystemClock};
+use serin_manifest::apply::packs_in_use::refuse_pack_edits;
+use serin_manifest::apply::plan::KeptFields as _;
+use serin_manifest::apply::{release_with_agents, tracked_by};
+use serin_manifest::{Diagnostic, restart_note};
+use serin_report::AgentCondition;
+use serin_report::preset::ResolvedPreset;
 
 pub const EXAMPLES: &str = "\
 Examples:

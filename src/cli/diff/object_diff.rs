@@ -5,9 +5,9 @@ use std::time::Duration;
 use serde_json::{Map, Value};
 use similar::TextDiff;
 
-use crate::api::names::APPLIED_ANNOTATION;
-use crate::api::version::Edit;
-use crate::object::{Object, SERVER_METADATA};
+use serin_api::names::APPLIED_ANNOTATION;
+use serin_api::version::Edit;
+use serin_base::object::{Object, SERVER_METADATA};
 
 /// Replaces a secret value.
 const MASK: &str = "***";

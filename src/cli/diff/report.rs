@@ -7,7 +7,7 @@ use serde::Serialize;
 use crate::cli::common::paint::Paint;
 use crate::cli::diff::entry::{DiffEntry, SyncAction};
 use crate::cli::exit::{ExitStatus, Failure};
-use crate::text::{counted, one_line};
+use serin_base::text::{counted, one_line};
 
 /// All differences. Scripts read it with `-o json`.
 #[derive(Debug, Serialize)]

@@ -5,14 +5,14 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::clock::SimulatedClock;
-use crate::cluster::ClusterError;
-use crate::cluster::ClusterReader as _;
-use crate::cluster::simulated::SimulatedCluster;
-use crate::ids::TreePath;
-use crate::object::{Apply, Expect, FieldManager, Part};
-use crate::settings::SourceOptions;
-use crate::simulation::Simulation;
+use serin_base::ids::TreePath;
+use serin_base::object::{Apply, Expect, FieldManager, Part};
+use serin_cluster::ClusterError;
+use serin_cluster::ClusterReader as _;
+use serin_cluster::simulated::SimulatedCluster;
+use serin_controller::settings::SourceOptions;
+use serin_controller::simulation::Simulation;
+use serin_io::clock::SimulatedClock;
 
 const AGENT: &str = "\
 apiVersion: omnia.altairalabs.ai/v1alpha1
@@ -72,7 +72,7 @@ impl Fixture {
     async fn record(&self, state: Value) {
         let key = AgentKey::new("shop", "support");
         let live = self.cluster.get(&ObjectKey::agent(&key)).await.unwrap().unwrap();
-        let rollout = crate::workload::owned_by(&live, &ObjectKey::agent_rollout(&key)).unwrap();
+        let rollout = serin_workload::owned_by(&live, &ObjectKey::agent_rollout(&key)).unwrap();
         let created = self.cluster.create("serin", &rollout).unwrap();
         let mut object = Object::bare(&rollout.key());
         object.set(&["status"], state);
@@ -243,7 +243,7 @@ async fn a_setting_of_the_source_that_the_command_does_not_know_is_named() {
     let fixture = Fixture::new();
     fixture.write("agent.yaml", &format!("{AGENT}  rollout: {{steps: [{{setWeight: 50}}]}}\n"));
     fixture.sync().await;
-    let key = ObjectKey::agent(&crate::ids::AgentKey::new("shop", "support"));
+    let key = ObjectKey::agent(&serin_base::ids::AgentKey::new("shop", "support"));
     let annotate = |live: &mut Object| live.set(&["metadata", "annotations", "serin.dev/on-edit"], "rollout");
     fixture.cluster.edit("serin", &key, annotate).unwrap();
     let text = fixture.diff().await.text(Paint::Plain);
@@ -495,7 +495,7 @@ async fn an_object_that_is_being_deleted_is_mentioned() {
 
 #[tokio::test]
 async fn a_failed_dry_run_leaves_an_object_unknown() {
-    use crate::cluster::simulated::{ClusterFault, Verb};
+    use serin_cluster::simulated::{ClusterFault, Verb};
     let fixture = Fixture::new();
     fixture.write("a.yaml", &map("a", "1"));
     fixture.write("b.yaml", &map("b", "1"));
@@ -522,7 +522,7 @@ async fn a_failed_dry_run_leaves_an_object_unknown() {
 
 #[tokio::test]
 async fn without_the_right_to_list_all_namespaces_those_of_the_manifests_are_listed() {
-    use crate::cluster::simulated::{ClusterFault, Verb};
+    use serin_cluster::simulated::{ClusterFault, Verb};
     let fixture = Fixture::new();
     fixture.write("a.yaml", &map("a", "1"));
     fixture.sync().await;
@@ -598,7 +598,7 @@ async fn a_source_of_the_settings_file_sets_the_directory_and_rules_for_a_clone(
         "https://h/x', credentials: {tokenFile: /not/there, caFile: /not/there}, webhook: {secretEnv: NOT_SET}";
     std::fs::write(&file, text.replace("https://h/x'", credentials)).unwrap();
     let input = DiffInput::read(args.clone(), GivenSettings::default(), &Environment::default()).await.unwrap();
-    assert_eq!(input.source.access, crate::git::Access::default());
+    assert_eq!(input.source.access, serin_git::Access::default());
     let remote = DiffArgs { directory: None, ..args };
     let failure = DiffInput::read(remote, GivenSettings::default(), &Environment::default()).await.err().unwrap();
     assert!(failure.text().contains("cannot read /not/there"), "{}", failure.text());

@@ -10,17 +10,16 @@ use serde_json::Value;
 
 use super::report::DoctorCheck;
 use super::{conversations, crds, rights, routers, sessions};
-use crate::api;
-use crate::api::names::sources_config;
-use crate::api::workload::{RolloutMode, followed_deployment};
-use crate::clock::{Clock, SystemClock};
-use crate::cluster::api_server::{AccessRight, ApiServer, ApiServerOptions, Connection};
-use crate::cluster::{ClusterError, ClusterReader as _};
-use crate::forwarding::PortForwarder;
-use crate::manifest::KindRule;
-use crate::object::{Kind, Object, ObjectKey};
-use crate::report::SourcesStatus;
-use crate::settings::validated::{ClusterAccess, Settings};
+use serin_api::names::sources_config;
+use serin_api::workload::{RolloutMode, followed_deployment};
+use serin_base::object::{Kind, Object, ObjectKey};
+use serin_cluster::api_server::{AccessRight, ApiServer, ApiServerOptions, Connection};
+use serin_cluster::{ClusterError, ClusterReader as _};
+use serin_controller::settings::validated::{ClusterAccess, Settings};
+use serin_io::clock::{Clock, SystemClock};
+use serin_io::forwarding::PortForwarder;
+use serin_manifest::KindRule;
+use serin_report::SourcesStatus;
 
 /// How far the clocks may be apart. Replicas share the times of pauses, so a pause may end that
 /// much too early.
@@ -85,8 +84,9 @@ async fn examine(
     let user = server.user().await?.unwrap_or_else(|| "the user".to_owned());
     checks.push(DoctorCheck::ok("cluster", format!("Kubernetes {}, as {user}", info.version)));
     checks.extend(info.time.map(|time| judge_clock(sent, received, time)));
-    for (file, text) in api::crds::all() {
-        let schemas: Vec<(Kind, Value)> = api::crds::schemas(text).unwrap_or_else(|error| panic!("{file}: {error}"));
+    for (file, text) in serin_api::crds::all() {
+        let schemas: Vec<(Kind, Value)> =
+            serin_api::crds::schemas(text).unwrap_or_else(|error| panic!("{file}: {error}"));
         for (kind, ours) in schemas {
             checks.push(crds::judge(&kind, &ours, server.schema(&kind).await?.as_ref()));
         }

@@ -7,22 +7,22 @@ use futures::future::OptionFuture;
 use futures::{StreamExt as _, stream};
 
 use super::report::DoctorCheck;
-use crate::api::analysis::conversation::{ConversationQuery, Pricing};
-use crate::api::analysis::placeholders::BuiltInArguments;
-use crate::api::pods::is_unready;
-use crate::api::waiver::WaivedTests;
-use crate::api::workload::{service_hosts, tested_workload};
-use crate::chain::Chain;
-use crate::cluster::ClusterReader;
-use crate::forwarding::PortForwarder;
-use crate::measure::conversation::Responder;
-use crate::measure::{FinishedConversations, HttpMetricSource, MeasurementAccess as _, MetadataServices, conversation};
-use crate::measurement::request::{ConversationPurpose, ConversationRequest};
-use crate::object::{Kind, Object, ObjectKey};
-use crate::reconcile::agent::access::AgentAccess;
-use crate::rollout::rules::conversations::queries_of;
-use crate::settings::Environment;
-use crate::workload::AgentSide;
+use serin_api::analysis::conversation::{ConversationQuery, Pricing};
+use serin_api::analysis::placeholders::BuiltInArguments;
+use serin_api::pods::is_unready;
+use serin_api::waiver::WaivedTests;
+use serin_api::workload::{service_hosts, tested_workload};
+use serin_base::chain::Chain;
+use serin_base::object::{Kind, Object, ObjectKey};
+use serin_cluster::ClusterReader;
+use serin_controller::reconcile::agent::access::AgentAccess;
+use serin_controller::settings::Environment;
+use serin_engine::rules::conversations::queries_of;
+use serin_io::forwarding::PortForwarder;
+use serin_measure::conversation::Responder;
+use serin_measure::{FinishedConversations, HttpMetricSource, MeasurementAccess as _, MetadataServices, conversation};
+use serin_measurement::request::{ConversationPurpose, ConversationRequest};
+use serin_workload::AgentSide;
 
 const CHECK: &str = "conversations";
 

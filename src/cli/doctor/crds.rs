@@ -4,8 +4,8 @@
 use serde_json::Value;
 
 use super::report::DoctorCheck;
-use crate::apply::is_added_field;
-use crate::object::Kind;
+use serin_base::object::Kind;
+use serin_manifest::apply::is_added_field;
 
 /// How many missing fields a message names.
 const MAX_NAMED: usize = 5;

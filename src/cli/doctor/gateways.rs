@@ -6,10 +6,10 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use super::report::DoctorCheck;
-use crate::api::routing::gateway::{FIELD, GatewaySpec, SplitForm, TIMEOUT, items};
-use crate::chain::Chain;
-use crate::cluster::ClusterReader;
-use crate::object::{Kind, Object, ObjectKey};
+use serin_api::routing::gateway::{FIELD, GatewaySpec, SplitForm, TIMEOUT, items};
+use serin_base::chain::Chain;
+use serin_base::object::{Kind, Object, ObjectKey};
+use serin_cluster::ClusterReader;
 
 const CHECK: &str = "gateway";
 
@@ -105,10 +105,10 @@ mod tests {
 
     use super::*;
     use crate::cli::doctor::report::CheckResult;
-    use crate::clock::SystemClock;
-    use crate::cluster::Cluster as _;
-    use crate::cluster::simulated::SimulatedCluster;
-    use crate::object::{Apply, Expect, FieldManager, Part};
+    use serin_base::object::{Apply, Expect, FieldManager, Part};
+    use serin_cluster::Cluster as _;
+    use serin_cluster::simulated::SimulatedCluster;
+    use serin_io::clock::SystemClock;
 
     #[test]
     fn a_feature_that_the_class_does_not_list_fails_the_agents_that_need_it() {

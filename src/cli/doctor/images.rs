@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use super::report::DoctorCheck;
-use crate::api::workload::workload_kind;
-use crate::apply::omitted_fields;
-use crate::object::{ImageRef, Object};
-use crate::settings::ImageSettings;
-use crate::workload::{DEFAULT_FACADE_IMAGE, DEFAULT_FRAMEWORK, DEFAULT_RUNTIME_IMAGE};
+use serin_api::workload::workload_kind;
+use serin_base::object::{ImageRef, Object};
+use serin_controller::settings::ImageSettings;
+use serin_manifest::apply::omitted_fields;
+use serin_workload::{DEFAULT_FACADE_IMAGE, DEFAULT_FRAMEWORK, DEFAULT_RUNTIME_IMAGE};
 
 /// Reports images without a version or digest, for agents that do not set one. A cluster without
 /// `agents` may get such agents later.

@@ -26,13 +26,13 @@ use crate::cli::common::runtime::single_thread_runtime;
 use crate::cli::doctor::report::{DoctorCheck, DoctorReport};
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::{print_note, print_result};
-use crate::notification::{HttpSender, RecipientSettings};
-use crate::report::SourceStatus;
-use crate::settings::resolve::load;
-use crate::settings::validated::{Settings, SourceSettings};
-use crate::settings::{Environment, GivenSettings, SettingsUse, setting_flags};
-use crate::text::counted;
-use crate::web::check_hook_secret;
+use serin_base::text::counted;
+use serin_controller::notification::{HttpSender, RecipientSettings};
+use serin_controller::settings::resolve::load;
+use serin_controller::settings::validated::{Settings, SourceSettings};
+use serin_controller::settings::{Environment, GivenSettings, SettingsUse, setting_flags};
+use serin_controller::web::check_hook_secret;
+use serin_report::SourceStatus;
 
 pub const EXAMPLES: &str = "\
 Examples:

@@ -4,10 +4,10 @@ use std::fmt::Write as _;
 
 use serde::Serialize;
 
-use crate::chain::Chain;
 use crate::cli::common::paint::Paint;
 use crate::cli::exit::ExitStatus;
-use crate::text::{counted, one_line, without_controls};
+use serin_base::chain::Chain;
+use serin_base::text::{counted, one_line, without_controls};
 
 /// What a check has found out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]

@@ -7,18 +7,18 @@
 use std::collections::BTreeSet;
 
 use super::report::DoctorCheck;
-use crate::chain::Chain;
 use crate::cli::common::connect::command_mirror;
 use crate::cli::common::loaded_source::LoadedSource;
-use crate::clock::{Clock, SystemClock};
-use crate::commit::message::with_prefix;
-use crate::git::mirror::Mirror;
-use crate::git::{NewCommit, Publication, PublishOutcome, Repository, RepositoryError, Revision};
-use crate::git_host::{HostError, RequestUse};
-use crate::ids::BranchName;
-use crate::report::{DecidedDirectory, SourceStatus, rival_clusters};
-use crate::settings::validated::{Settings, SourceSettings, WebhookSecret};
-use crate::status_reader::read_clusters;
+use serin_base::chain::Chain;
+use serin_base::commit::message::with_prefix;
+use serin_base::ids::BranchName;
+use serin_controller::settings::validated::{Settings, SourceSettings, WebhookSecret};
+use serin_controller::status_reader::read_clusters;
+use serin_git::host::{HostError, RequestUse};
+use serin_git::mirror::Mirror;
+use serin_git::{NewCommit, Publication, PublishOutcome, Repository, RepositoryError, Revision};
+use serin_io::clock::{Clock, SystemClock};
+use serin_report::{DecidedDirectory, SourceStatus, rival_clusters};
 
 const MESSAGE: &str =
     "Check that Serin can push\n\nThis commit is from `serin doctor`, and changes no file.\n\n[skip ci]\n";

@@ -9,11 +9,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Deserialize;
 
 use super::report::DoctorCheck;
-use crate::cluster::api_server::AccessRight;
-use crate::manifest::rules::{KindRule, Namespaces, Rules};
-use crate::object::Kind;
-use crate::settings::validated::{ClusterAccess, Settings, SourceSettings};
-use crate::workload::MeshUse;
+use serin_base::object::Kind;
+use serin_cluster::api_server::AccessRight;
+use serin_controller::settings::validated::{ClusterAccess, Settings, SourceSettings};
+use serin_manifest::rules::{KindRule, Namespaces, Rules};
+use serin_workload::MeshUse;
 
 const RBAC: &str = include_str!("../../../deploy/kustomize/serin.yaml");
 const TENANT: &str = include_str!("../../../deploy/tenant.yaml");

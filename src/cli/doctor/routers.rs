@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use super::report::DoctorCheck;
-use crate::cluster::{ClusterError, ClusterReader};
-use crate::object::{Kind, Object};
-use crate::rollout::ROUTERS;
+use serin_base::object::{Kind, Object};
+use serin_cluster::{ClusterError, ClusterReader};
+use serin_engine::ROUTERS;
 
 /// Reports the kinds that `agents` need and the cluster lacks. Returns the kinds that none needs.
 pub(super) async fn check(

@@ -3,16 +3,16 @@
 use serde_json::Value;
 
 use super::report::DoctorCheck;
-use crate::api::names::SESSIONS_ACCOUNT;
-use crate::clock::{Clock as _, SystemClock};
-use crate::cluster::ClusterReader as _;
-use crate::cluster::api_server::ApiServer;
-use crate::manifest::Namespaces;
-use crate::measure::{HttpMetricSource, MetadataServices, SessionApi, SessionApiError};
-use crate::object::{Kind, Object, ObjectKey};
-use crate::reconcile::agent::observe::WORKSPACE_NAMESPACE;
-use crate::settings::Environment;
-use crate::workload::SESSION_API_AUDIENCE;
+use serin_api::names::SESSIONS_ACCOUNT;
+use serin_base::object::{Kind, Object, ObjectKey};
+use serin_cluster::ClusterReader as _;
+use serin_cluster::api_server::ApiServer;
+use serin_controller::reconcile::agent::observe::WORKSPACE_NAMESPACE;
+use serin_controller::settings::Environment;
+use serin_io::clock::{Clock as _, SystemClock};
+use serin_manifest::Namespaces;
+use serin_measure::{HttpMetricSource, MetadataServices, SessionApi, SessionApiError};
+use serin_workload::SESSION_API_AUDIENCE;
 
 /// One check for each session-api in the watched namespaces. None if Serin may not read Workspaces:
 /// then agents record no sessions.

@@ -10,18 +10,18 @@ use super::repository::{check_clusters, check_credentials, writes_status};
 use super::rights::{AddedKinds, added_kinds, judge, needed_rights, right};
 use crate::cli::common::paint::Paint;
 use crate::cli::exit::ExitStatus;
-use crate::clock::{Clock, SystemClock};
-use crate::cluster::api_server::AccessRight;
-use crate::cluster::simulated::SimulatedCluster;
-use crate::git::Revision;
-use crate::git::simulated::SimulatedRepository;
-use crate::ids::{BranchName, ClusterName, TreePath};
-use crate::object::{Kind, Object, ObjectKey};
-use crate::report::{ClusterRecord, DecidedDirectory};
-use crate::settings::resolve::load;
-use crate::settings::validated::Settings;
-use crate::settings::{Environment, GivenSettings, SettingsUse};
-use crate::status_branch::render_cluster;
+use serin_base::ids::{BranchName, ClusterName, TreePath};
+use serin_base::object::{Kind, Object, ObjectKey};
+use serin_cluster::api_server::AccessRight;
+use serin_cluster::simulated::SimulatedCluster;
+use serin_controller::settings::resolve::load;
+use serin_controller::settings::validated::Settings;
+use serin_controller::settings::{Environment, GivenSettings, SettingsUse};
+use serin_git::Revision;
+use serin_git::simulated::SimulatedRepository;
+use serin_io::clock::{Clock, SystemClock};
+use serin_report::status_branch::render_cluster;
+use serin_report::{ClusterRecord, DecidedDirectory};
 
 fn settings(given: &[(&str, &str)]) -> Settings {
     let given = [("sources[].repo", "https://git.example/a.git"), ("clusterName", "prod")].iter().chain(given);
@@ -188,13 +188,13 @@ fn the_url_of_a_retired_connector_of_teams_is_a_warning() {
     let result = |url: &str| {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, url).unwrap();
-        let recipient = crate::notification::RecipientSettings {
+        let recipient = serin_controller::notification::RecipientSettings {
             name: "team".to_owned(),
-            kind: crate::notification::RecipientKind::Teams,
-            url: crate::git::SecretLocation::File(file.path().to_owned()),
+            kind: serin_controller::notification::RecipientKind::Teams,
+            url: serin_git::SecretLocation::File(file.path().to_owned()),
             secret: None,
             ca_file: None,
-            filter: crate::notification::NotificationFilter::default(),
+            filter: serin_controller::notification::NotificationFilter::default(),
         };
         super::check_recipient(&recipient).result
     };
@@ -206,7 +206,8 @@ fn the_url_of_a_retired_connector_of_teams_is_a_warning() {
 fn the_push_of_the_status_is_tried_with_the_first_source_that_tracks_a_branch() {
     let mut settings = settings(&[]);
     let mut pinned = settings.sources[0].clone();
-    (pinned.options.name, pinned.revision) = (crate::ids::SourceName::new("packs"), Revision::Tag("v1".to_owned()));
+    (pinned.options.name, pinned.revision) =
+        (serin_base::ids::SourceName::new("packs"), Revision::Tag("v1".to_owned()));
     settings.sources.insert(0, pinned);
     assert_eq!(Vec::from_iter(settings.sources.iter().map(|source| writes_status(&settings, source))), [false, true]);
 }

@@ -6,13 +6,13 @@ use std::sync::Arc;
 use jiff::SignedDuration;
 
 use super::report::DoctorCheck;
-use crate::api::deploy_tool::{DeployTool, ToolStatus, VerdictSetup, asks_for_verdict};
-use crate::api::names::REVISION_ANNOTATION;
-use crate::api::workload::followed_deployment;
-use crate::api::{AgentRuntime, Pause, Step};
-use crate::cluster::ClusterReader;
-use crate::object::{Kind, Object};
-use crate::reconcile::follow::live::applier_of;
+use serin_api::deploy_tool::{DeployTool, ToolStatus, VerdictSetup, asks_for_verdict};
+use serin_api::names::REVISION_ANNOTATION;
+use serin_api::workload::followed_deployment;
+use serin_api::{AgentRuntime, Pause, Step};
+use serin_base::object::{Kind, Object};
+use serin_cluster::ClusterReader;
+use serin_controller::reconcile::follow::live::applier_of;
 
 const CHECK: &str = "tool settings";
 

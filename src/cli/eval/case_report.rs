@@ -3,15 +3,15 @@
 use serde::{Serialize, Serializer};
 use serde_json::json;
 
-use crate::api::analysis::confirm::{CaseFinding, CaseTries};
-use crate::api::analysis::conversation::{TestCase, ToolCall};
-use crate::api::analysis::pairwise::PairOutcome;
-use crate::measure::conversation::{CUT_OFF, CaseAttempt, CaseResult, JudgedPair};
-use crate::measurement::cases::QuotedAnswers;
-use crate::measurement::confirmation::ConfirmedCase;
-use crate::measurement::excerpt::quote;
-use crate::measurement::transcript::{CaseTranscript, TranscriptReply, VersionTranscript};
-use crate::text::{render_columns, without_controls};
+use serin_api::analysis::confirm::{CaseFinding, CaseTries};
+use serin_api::analysis::conversation::{TestCase, ToolCall};
+use serin_api::analysis::pairwise::PairOutcome;
+use serin_base::text::{render_columns, without_controls};
+use serin_measure::conversation::{CUT_OFF, CaseAttempt, CaseResult, JudgedPair};
+use serin_measurement::cases::QuotedAnswers;
+use serin_measurement::confirmation::ConfirmedCase;
+use serin_measurement::excerpt::quote;
+use serin_measurement::transcript::{CaseTranscript, TranscriptReply, VersionTranscript};
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]

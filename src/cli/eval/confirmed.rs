@@ -12,17 +12,17 @@ use super::pairwise::PairwiseReport;
 use super::report::MetricReport;
 use super::suite::{run_id, show_progress, warn};
 use super::template::MetricTests;
-use crate::api::analysis::Metric;
 use crate::cli::output::print_note;
-use crate::clock::{Clock as _, SystemClock};
-use crate::ids::RolloutId;
-use crate::measure::conversation::{
+use serin_api::analysis::Metric;
+use serin_base::ids::RolloutId;
+use serin_io::clock::{Clock as _, SystemClock};
+use serin_measure::conversation::{
     AgentEndpoint, CaseObserver, CaseResult, CaseRunner, ConfirmError, ConfirmedRun, ErrorBursts, OUTAGE_WAIT,
     Respondent, ResponseRules, ServerWait, WatchedVersion, shortened_in_tests,
 };
-use crate::measure::source::into_attempt;
-use crate::measure::{FailedAnswers, FinishedConversations, Observation, Places};
-use crate::measurement::request::{Measurement, MeasurementTarget};
+use serin_measure::source::into_attempt;
+use serin_measure::{FailedAnswers, FinishedConversations, Observation, Places};
+use serin_measurement::request::{Measurement, MeasurementTarget};
 
 /// How many seconds an agent that has crashed gets to listen again.
 const RESTART_SECONDS: u32 = 20;

@@ -25,8 +25,8 @@ use crate::cli::common::connect::connection;
 use crate::cli::common::conversations::{invalid, read_prompt};
 use crate::cli::common::runtime::single_thread_runtime;
 use crate::cli::exit::{ExitStatus, Failure};
-use crate::measure::conversation::AgentAddress;
-use crate::settings::{Environment, GivenSettings, setting_flags};
+use serin_controller::settings::{Environment, GivenSettings, setting_flags};
+use serin_measure::conversation::AgentAddress;
 
 use report::EvalReport;
 use suite::{EvalSecrets, Suite};

@@ -2,12 +2,12 @@
 
 use serde::Serialize;
 
-use crate::api::Standing;
-use crate::ids::MetricValue;
-use crate::measure::FailedAnswers;
-use crate::measure::conversation::{JudgedPair, MissingEvidence, PairwiseTask, sum_up_pairs};
-use crate::measurement::pairwise::{ComparedCase, PairwiseResult};
-use crate::text::render_columns;
+use serin_api::Standing;
+use serin_base::ids::MetricValue;
+use serin_base::text::render_columns;
+use serin_measure::FailedAnswers;
+use serin_measure::conversation::{JudgedPair, MissingEvidence, PairwiseTask, sum_up_pairs};
+use serin_measurement::pairwise::{ComparedCase, PairwiseResult};
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]

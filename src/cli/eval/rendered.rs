@@ -14,7 +14,6 @@ use super::suite::{EvalSecrets, Suite};
 use super::template::{LocalTemplate, TestScope};
 use super::trial_plan::{TrialInput, TrialPlan, is_claim};
 use super::trial_pod::TrialPod;
-use crate::api::neighbours::{Neighbours, watched_neighbours};
 use crate::cli::commit::is_confirmed_on;
 use crate::cli::common::app_pod::{AppPod, FORWARDING_RIGHTS, require_rights};
 use crate::cli::common::connect::{cluster_failure, connect};
@@ -22,14 +21,15 @@ use crate::cli::common::rendered::read_rendered;
 use crate::cli::common::signals::StopSignals;
 use crate::cli::exit::{ExitStatus, Failure, not_found, usage};
 use crate::cli::output::print_note;
-use crate::cluster::api_server::{ApiServer, Connection};
-use crate::cluster::{ClusterReader as _, if_served};
-use crate::manifest::workload::followed::used_by_pods;
-use crate::manifest::workload::prompt::{config_maps_of, prompts_of};
-use crate::object::{Kind, Object};
-use crate::reconcile::agent::neighbours::add_listed;
 use crate::setup::quality_gate::passages::untested_changes;
-use crate::text::some_of;
+use serin_api::neighbours::{Neighbours, watched_neighbours};
+use serin_base::object::{Kind, Object};
+use serin_base::text::some_of;
+use serin_cluster::api_server::{ApiServer, Connection};
+use serin_cluster::{ClusterReader as _, if_served};
+use serin_controller::reconcile::agent::neighbours::add_listed;
+use serin_manifest::workload::followed::used_by_pods;
+use serin_manifest::workload::prompt::{config_maps_of, prompts_of};
 
 /// Checked first, so that the command creates nothing that it cannot delete.
 const RIGHTS: [(&str, &str); 9] = [

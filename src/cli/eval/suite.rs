@@ -13,24 +13,24 @@ use super::confirmed::ConfirmedEval;
 use super::pairwise::PairwiseReport;
 use super::report::{EvalReport, MetricReport};
 use super::template::{FoundTests, MetricTests};
-use crate::api::analysis::conversation::DEFAULT_CONCURRENCY;
-use crate::api::analysis::conversation::recorded::fit_to_protocol;
 use crate::cli::common::connect::cluster_failure;
 use crate::cli::common::conversations::{CREDENTIALS_HINT, CredentialVariables, JUDGE_KEY, invalid, secret};
 use crate::cli::exit::{ExitStatus, Failure, not_found, usage};
 use crate::cli::output::print_note;
-use crate::clock::{Clock as _, SystemClock};
-use crate::cluster::ClusterReader as _;
-use crate::cluster::api_server::ApiServer;
-use crate::ids::AgentKey;
-use crate::measure::conversation::AgentAddress;
-use crate::measure::conversation::{
+use serin_api::analysis::conversation::DEFAULT_CONCURRENCY;
+use serin_api::analysis::conversation::recorded::fit_to_protocol;
+use serin_base::ids::AgentKey;
+use serin_base::object::{Kind, Object, ObjectKey};
+use serin_cluster::ClusterReader as _;
+use serin_cluster::api_server::ApiServer;
+use serin_io::clock::{Clock as _, SystemClock};
+use serin_measure::conversation::AgentAddress;
+use serin_measure::conversation::{
     AgentEndpoint, AgentLogin, CaseLog, CaseRounds, CaseRunner, Comparison, Judge, JudgeSecret, MissingEvidence,
     PairwiseTask, Respondent, TryKind, refusal_warning,
 };
-use crate::measure::{Credentials, HttpMetricSource, MetadataServices, Places};
-use crate::object::{Kind, Object, ObjectKey};
-use crate::workload::credential_secret;
+use serin_measure::{Credentials, HttpMetricSource, MetadataServices, Places};
+use serin_workload::credential_secret;
 
 /// Where the credentials come from: the environment, or else the Secrets of a cluster.
 pub(super) struct EvalSecrets<'a> {

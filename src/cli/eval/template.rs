@@ -7,25 +7,25 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use super::{EvalArgs, invalid};
-use crate::api::ConversationQuery;
-use crate::api::analysis::conversation::{JudgeModel, Pricing, TestCase};
-use crate::api::analysis::placeholders::BuiltInArguments;
-use crate::api::analysis::rollout_analysis::ArgumentError;
-use crate::api::analysis::{Metric, RolloutAnalysis};
-use crate::api::references::references;
 use crate::cli::common::conversations::judge_model;
 use crate::cli::common::manifest_files::readable_manifests_below;
 use crate::cli::common::rendered::read_rendered;
 use crate::cli::exit::{ExitStatus, Failure, not_found};
 use crate::cli::output::print_note;
-use crate::encoding::decode_lossy;
-use crate::git::working_tree::read_file;
-use crate::ids::AgentKey;
-use crate::manifest::load::load_file;
-use crate::manifest::rules::Rules;
-use crate::manifest::{CheckRule, Desired, Diagnostic, assemble, file_notes, read_cases};
-use crate::object::{Kind, Object, ObjectKey};
-use crate::spelling::did_you_mean;
+use serin_api::ConversationQuery;
+use serin_api::analysis::conversation::{JudgeModel, Pricing, TestCase};
+use serin_api::analysis::placeholders::BuiltInArguments;
+use serin_api::analysis::rollout_analysis::ArgumentError;
+use serin_api::analysis::{Metric, RolloutAnalysis};
+use serin_api::references::references;
+use serin_base::encoding::decode_lossy;
+use serin_base::ids::AgentKey;
+use serin_base::object::{Kind, Object, ObjectKey};
+use serin_base::spelling::did_you_mean;
+use serin_git::working_tree::read_file;
+use serin_manifest::load::load_file;
+use serin_manifest::rules::Rules;
+use serin_manifest::{CheckRule, Desired, Diagnostic, assemble, file_notes, read_cases};
 
 /// The conversations of a template.
 pub(super) struct FoundTests {

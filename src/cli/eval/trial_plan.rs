@@ -8,14 +8,14 @@ use base64::engine::general_purpose::STANDARD;
 use jiff::SignedDuration;
 use serde_json::{Map, Value, json};
 
-use crate::api::inherited::prune_protection;
-use crate::api::names::{EVAL_LABEL, TRACK_LABEL, TRAFFIC_GATE, WORKLOAD_LABEL};
-use crate::api::neighbours::{Neighbours, TestTraffic};
-use crate::api::references::read_by_pods;
-use crate::api::workload::{Workload, account_of, as_agent, pod_source, with_template_of};
-use crate::manifest::rules::Rules;
-use crate::manifest::workload::followed::{check_readiness_is_used, join, used_by_pods};
-use crate::object::{Kind, Object, ObjectKey, items};
+use serin_api::inherited::prune_protection;
+use serin_api::names::{EVAL_LABEL, TRACK_LABEL, TRAFFIC_GATE, WORKLOAD_LABEL};
+use serin_api::neighbours::{Neighbours, TestTraffic};
+use serin_api::references::read_by_pods;
+use serin_api::workload::{Workload, account_of, as_agent, pod_source, with_template_of};
+use serin_base::object::{Kind, Object, ObjectKey, items};
+use serin_manifest::rules::Rules;
+use serin_manifest::workload::followed::{check_readiness_is_used, join, used_by_pods};
 
 /// The kubelet stops the pod after this time, also if the command was killed.
 pub(super) const LIFETIME: SignedDuration = SignedDuration::from_mins(30);
@@ -190,8 +190,8 @@ fn copy_of(original: &Object, name: &str) -> Object {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::decision::edit::read_objects;
-    use crate::ids::TreePath;
+    use serin_base::ids::TreePath;
+    use serin_manifest::decision::edit::read_objects;
 
     const APP: &str = "
 apiVersion: apps/v1

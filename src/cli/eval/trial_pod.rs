@@ -6,19 +6,19 @@ use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use super::trial_plan::{LIFETIME, TrialPlan, without_scheduling_gate};
-use crate::api::inherited::with_app_metadata;
-use crate::api::names::EVAL_LABEL;
-use crate::api::pods::{created, has_broken_container, has_ended, is_unready, unready_containers, why_failing};
-use crate::api::workload::main_container;
 use crate::cli::common::app_pod::AppPod;
 use crate::cli::common::connect::cluster_failure;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::print_note;
-use crate::clock::{Clock as _, SystemClock};
-use crate::cluster::api_server::ApiServer;
-use crate::cluster::{Cluster as _, ClusterError, ClusterReader as _};
-use crate::object::{Kind, Object};
-use crate::text::one_line;
+use serin_api::inherited::with_app_metadata;
+use serin_api::names::EVAL_LABEL;
+use serin_api::pods::{created, has_broken_container, has_ended, is_unready, unready_containers, why_failing};
+use serin_api::workload::main_container;
+use serin_base::object::{Kind, Object};
+use serin_base::text::one_line;
+use serin_cluster::api_server::ApiServer;
+use serin_cluster::{Cluster as _, ClusterError, ClusterReader as _};
+use serin_io::clock::{Clock as _, SystemClock};
 
 const POLL: Duration = Duration::from_millis(500);
 

@@ -5,14 +5,14 @@ use std::io::{self, IsTerminal as _};
 use serde_json::Value;
 
 use super::InitArgs;
-use crate::api::workload::STATEFUL_SET;
 use crate::cli::commit::is_confirmed;
 use crate::cli::exit::{Failure, not_found, usage};
 use crate::cli::output::print_note;
-use crate::manifest::Diagnostic;
-use crate::object::{Kind, Object};
 use crate::setup::layout::{DEPLOYERS, OTHER_WORKLOADS, why_unsupported};
 use crate::setup::prefer;
+use serin_api::workload::STATEFUL_SET;
+use serin_base::object::{Kind, Object};
+use serin_manifest::Diagnostic;
 
 pub(super) fn choose_deployment<'a>(
     objects: &[&'a Object],

@@ -14,23 +14,10 @@ use super::surroundings::{
     is_serin_absent, read_all_releases, read_live, source_of_clone, tool_namespaces, with_mesh_of_repository,
 };
 use super::{rerun, to_in_place};
-use crate::api::deploy_tool::DeployTool;
-use crate::api::names::{REVISION_ANNOTATION, WORKLOAD_LABEL};
-use crate::api::siblings::workload_name;
-use crate::api::workload::{
-    AUTOSCALER_KINDS, FOLLOWED_ACCOUNTS, RolloutMode, STATEFUL_SET, account_of, floating_tags, service_key,
-    stable_name, unpinnable_images,
-};
 use crate::cli::common::connect::connection;
 use crate::cli::common::exit::{ExitStatus, Failure, usage};
 use crate::cli::common::output::{print_note, to_yaml};
 use crate::cli::common::rendered::read_rendered;
-use crate::ids::AgentKey;
-use crate::manifest::rules::Rules;
-use crate::manifest::workload::DeploymentLinks;
-use crate::manifest::workload::followed::{check_canaries, join, serves_pods_of};
-use crate::object::{ImageRef, Kind, Object, ObjectKey};
-use crate::settings::{Environment, GivenSettings};
 use crate::setup::advice::{helm_arguments, install_steps, pre_stop_note, two_version_notes};
 use crate::setup::agent::{RolloutPace, SCALED_PODS, agent_files, first_share};
 use crate::setup::environments::DeployedApp;
@@ -44,7 +31,20 @@ use crate::setup::revert_paths::ProposedPaths;
 use crate::setup::source::{FIRST_SOURCE, NewSource};
 use crate::setup::values::{ListedSource, SerinValues, SourceNeeds, TokenAccess, VALUES_FILE};
 use crate::setup::{SetupError, in_place};
-use crate::text::{names_data_store, some_of};
+use serin_api::deploy_tool::DeployTool;
+use serin_api::names::{REVISION_ANNOTATION, WORKLOAD_LABEL};
+use serin_api::siblings::workload_name;
+use serin_api::workload::{
+    AUTOSCALER_KINDS, FOLLOWED_ACCOUNTS, RolloutMode, STATEFUL_SET, account_of, floating_tags, service_key,
+    stable_name, unpinnable_images,
+};
+use serin_base::ids::AgentKey;
+use serin_base::object::{ImageRef, Kind, Object, ObjectKey};
+use serin_base::text::{names_data_store, some_of};
+use serin_controller::settings::{Environment, GivenSettings};
+use serin_manifest::rules::Rules;
+use serin_manifest::workload::DeploymentLinks;
+use serin_manifest::workload::followed::{check_canaries, join, serves_pods_of};
 
 const NO_SPLIT: &str = "warning: the app keeps conversations on the server and has one replica, so splitting traffic \
                         between two pods can lose them; the steps have no split, but each release replaces the pod \

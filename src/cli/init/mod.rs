@@ -29,12 +29,12 @@ use quality_gate::QualityGateArgs;
 
 use crate::cli::common::connect::repository_failure;
 use crate::cli::exit::{ExitStatus, Failure, not_found, usage};
-use crate::git::checkout::Checkout;
-use crate::settings::{Environment, GivenSettings, setting_flags};
 use crate::setup::SetupError;
 use crate::setup::files::yaml_files;
 use crate::setup::layout::is_go_template;
 use crate::setup::repository::TeamRepository;
+use serin_controller::settings::{Environment, GivenSettings, setting_flags};
+use serin_git::checkout::Checkout;
 
 pub(super) const EXAMPLES: &str = "\
 Examples:

@@ -11,18 +11,18 @@ use super::InitArgs;
 use crate::cli::common::connect::repository_failure;
 use crate::cli::common::overlay::load_checkout;
 use crate::cli::exit::{ExitStatus, Failure, usage};
-use crate::git::checkout::Checkout;
-use crate::ids::TreePath;
-use crate::manifest::checks::adoption::placeholders::lacks_real_values;
-use crate::manifest::rules::Rules;
-use crate::manifest::{CheckRule, Desired, KindRule, SkipRule, kind_name};
-use crate::object::{Kind, Object};
-use crate::reconcile::sources::LoadedCommit;
-use crate::settings::resolve::load;
-use crate::settings::{Environment, GivenSettings, SettingsUse, SourceOptions};
 use crate::setup::layout::{Packaging, from_own_directory};
 use crate::setup::source::NewChart;
-use crate::text::some_of;
+use serin_base::ids::TreePath;
+use serin_base::object::{Kind, Object};
+use serin_base::text::some_of;
+use serin_controller::reconcile::sources::LoadedCommit;
+use serin_controller::settings::resolve::load;
+use serin_controller::settings::{Environment, GivenSettings, SettingsUse, SourceOptions};
+use serin_git::checkout::Checkout;
+use serin_manifest::checks::adoption::placeholders::lacks_real_values;
+use serin_manifest::rules::Rules;
+use serin_manifest::{CheckRule, Desired, KindRule, SkipRule, kind_name};
 
 /// The API groups that are safe to apply. An unknown kind may be cluster-scoped, or start a task
 /// when it is created. With RBAC, a push could escalate privileges.

@@ -9,11 +9,11 @@ use crate::cli::check::{self, CheckArgs, CheckFormat, FailOn};
 use crate::cli::common::gaps::gaps_of;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::{print_note, print_result};
-use crate::ids::AgentKey;
-use crate::object::{Object, ObjectKey};
-use crate::settings::{Environment, GivenSettings};
 use crate::setup::files::{PlannedFile, plain_objects, refuse_existing, yaml_files};
 use crate::setup::values::VALUES_FILE;
+use serin_base::ids::AgentKey;
+use serin_base::object::{Object, ObjectKey};
+use serin_controller::settings::{Environment, GivenSettings};
 
 /// The result of each mode. All paths start at the root of the repository.
 pub(super) struct InitPlan {

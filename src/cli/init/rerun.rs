@@ -13,13 +13,13 @@ use super::quality_gate::TestSubject;
 use crate::cli::commit::is_confirmed;
 use crate::cli::exit::{Failure, not_found, usage};
 use crate::cli::output::print_note;
-use crate::ids::AgentKey;
-use crate::object::{Kind, Object, ObjectKey, items};
 use crate::setup::files::{edit_object, file_with, in_directory, plain_objects};
 use crate::setup::layout::{YamlFiles, directory_of, files_in};
 use crate::setup::quality_gate::manifests::{new_rule_file, questions_key, reads_tests_from, rules_key, rules_metric};
 use crate::setup::quality_gate::passages::quoted;
 use crate::setup::quality_gate::rule_file::RuleFile;
+use serin_base::ids::AgentKey;
+use serin_base::object::{Kind, Object, ObjectKey, items};
 
 /// Whether this run drafts rule tests for an agent that has questions in one of these files.
 pub(super) fn is_rerun(args: &InitArgs, yaml: &YamlFiles, agent: &AgentKey) -> Result<bool, Failure> {

@@ -4,23 +4,23 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::api::deploy_tool::{DeployTool, ToolStatus, application_kind};
-use crate::api::neighbours::{Neighbours, kinds_for_init};
-use crate::api::routing::istio_hosts::ROOT_NAMESPACES;
-use crate::api::workload::TESTED_KINDS;
 use crate::cli::common::connect::{cluster_failure, connect, connection, with_cluster_timeout};
 use crate::cli::common::exit::Failure;
 use crate::cli::common::runtime::single_thread_runtime;
 use crate::cli::common::user_git::{read_git, user_git};
-use crate::cluster::{ClusterError, ClusterReader};
-use crate::object::{Kind, Object, ObjectKey};
-use crate::reconcile::agent::neighbours::add_listed;
-use crate::reconcile::follow::live::applier_of;
-use crate::settings::{Environment, GivenSettings};
 use crate::setup::files::plain_objects;
 use crate::setup::layout::YamlFiles;
 use crate::setup::revert_paths::release_of;
 use crate::setup::source::NewSource;
+use serin_api::deploy_tool::{DeployTool, ToolStatus, application_kind};
+use serin_api::neighbours::{Neighbours, kinds_for_init};
+use serin_api::routing::istio_hosts::ROOT_NAMESPACES;
+use serin_api::workload::TESTED_KINDS;
+use serin_base::object::{Kind, Object, ObjectKey};
+use serin_cluster::{ClusterError, ClusterReader};
+use serin_controller::reconcile::agent::neighbours::add_listed;
+use serin_controller::reconcile::follow::live::applier_of;
+use serin_controller::settings::{Environment, GivenSettings};
 
 /// A source with the repository and the branch of the clone at `root`.
 pub(super) fn source_of_clone(root: &Path, default_namespace: &str) -> NewSource {

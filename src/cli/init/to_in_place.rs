@@ -5,16 +5,16 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use super::plan::{InitPlan, PlannedCheck};
-use crate::api::names::REGISTRATION_DELAY_ANNOTATION;
-use crate::api::workload::{RolloutMode, followed_deployment};
 use crate::cli::exit::Failure;
-use crate::encoding::decode_lossy;
-use crate::ids::AgentKey;
-use crate::object::{Kind, Object, ObjectKey, items};
 use crate::setup::agent::{CANARY_PURPOSE, CANARY_STEP, IN_PLACE_PURPOSE, IN_PLACE_STEP};
 use crate::setup::files::{edit_object, file_with, plain_objects};
 use crate::setup::layout::{YamlFiles, directory_of};
 use crate::setup::values::{ListedSource, SerinValues};
+use serin_api::names::REGISTRATION_DELAY_ANNOTATION;
+use serin_api::workload::{RolloutMode, followed_deployment};
+use serin_base::encoding::decode_lossy;
+use serin_base::ids::AgentKey;
+use serin_base::object::{Kind, Object, ObjectKey, items};
 
 /// Serin may already run the pods of such an agent, so a person has to order the steps.
 pub(super) const BY_HAND: &str = "to keep its tests, replace `checkRelease` with `inPlace`, and remove `runtime` and all \

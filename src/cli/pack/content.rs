@@ -6,11 +6,11 @@ use std::path::Path;
 use ignore::WalkBuilder;
 use serde_json::Value;
 
-pub(super) use crate::api::prompt_pack::PACK_FILE;
 use crate::cli::exit::{ExitStatus, Failure};
-use crate::encoding::{decode, decode_lossy};
-use crate::ids::TreePath;
-use crate::manifest::{is_config_map_key, is_manifest};
+pub(super) use serin_api::prompt_pack::PACK_FILE;
+use serin_base::encoding::{decode, decode_lossy};
+use serin_base::ids::TreePath;
+use serin_manifest::{is_config_map_key, is_manifest};
 
 /// The API server refuses a ConfigMap whose files have more bytes.
 const MAX_PACK_BYTES: u64 = 1 << 20;

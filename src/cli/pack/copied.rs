@@ -4,18 +4,19 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::api::prompt_pack::{PromptPack, parse_version};
-use crate::api::workload::workload_kind;
 use crate::cli::common::connect::repository_failure;
 use crate::cli::common::published_packs::{ChangedPack, PublishedPacks};
 use crate::cli::exit::{Failure, not_found, usage};
 use crate::cli::pack::content::{self, PACK_FILE, PackFiles};
 use crate::cli::pack::manifests::{ClonedManifests, data};
 use crate::cli::pack::request::PublishRequest;
-use crate::decision::publish_pack::{self, set_pack_version};
-use crate::encoding::decode_lossy;
-use crate::ids::AgentKey;
-use crate::object::{Kind, Object, ObjectKey};
+use serin_api::prompt_pack::{PromptPack, parse_version};
+use serin_api::workload::workload_kind;
+use serin_base::encoding::decode_lossy;
+use serin_base::ids::AgentKey;
+use serin_base::object::{Kind, Object, ObjectKey};
+use serin_manifest::decision::publish_pack;
+use serin_manifest::decision::publish_pack::set_pack_version;
 
 /// The version that the new one is a copy of.
 pub(super) struct CopiedVersion {

@@ -3,14 +3,14 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::api::prompt_pack::PromptPack;
 use crate::cli::exit::{Failure, not_found};
-use crate::ids::TreePath;
-use crate::manifest::Desired;
-use crate::object::{Kind, Object, ObjectKey};
-use crate::policy::Policies;
-use crate::render::Overlay;
-use crate::settings::SourceOptions;
+use serin_api::prompt_pack::PromptPack;
+use serin_base::ids::TreePath;
+use serin_base::object::{Kind, Object, ObjectKey};
+use serin_cluster::policy::Policies;
+use serin_controller::settings::SourceOptions;
+use serin_manifest::Desired;
+use serin_revert::render::Overlay;
 
 /// The manifests in the clone of the user.
 pub(super) struct ClonedManifests<'a> {

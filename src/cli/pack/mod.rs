@@ -20,13 +20,13 @@ use crate::cli::output::print_note;
 use crate::cli::pack::content::PACK_FILE;
 use crate::cli::pack::plan::{PlannedVersion, plan};
 use crate::cli::pack::request::PublishRequest;
-use crate::decision::publish_message;
-use crate::decision::publish_pack::EditChoice;
-use crate::git::checkout::Checkout;
-use crate::ids::{AgentKey, TreePath};
-use crate::manifest::OnEdit;
-use crate::settings::resolve::load;
-use crate::settings::{Environment, GivenSettings, SettingsUse, setting_flags};
+use serin_base::ids::{AgentKey, TreePath};
+use serin_controller::settings::resolve::load;
+use serin_controller::settings::{Environment, GivenSettings, SettingsUse, setting_flags};
+use serin_git::checkout::Checkout;
+use serin_manifest::OnEdit;
+use serin_manifest::decision::publish_message;
+use serin_manifest::decision::publish_pack::EditChoice;
 
 pub const EXAMPLES: &str = "\
 Examples:

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::api::names::ON_EDIT_ANNOTATION;
 use crate::cli::common::connect::repository_failure;
 use crate::cli::common::loaded_source::LoadedSource;
 use crate::cli::common::overlay::load_checkout;
@@ -14,18 +13,19 @@ use crate::cli::pack::content::{self, PACK_FILE};
 use crate::cli::pack::copied::{CopiedVersion, DirectoryFiles};
 use crate::cli::pack::manifests::{ClonedManifests, data};
 use crate::cli::pack::request::PublishRequest;
-use crate::decision::publish_pack::{
+use serin_api::names::ON_EDIT_ANNOTATION;
+use serin_base::encoding::{bytes_to_write, decode};
+use serin_base::ids::{AgentKey, BlobId, CommitSha, TreePath};
+use serin_base::object::{Object, ObjectKey};
+use serin_cluster::policy::check_policies;
+use serin_controller::settings::SourceOptions;
+use serin_git::checkout::Checkout;
+use serin_git::{Repository, RepositoryError};
+use serin_manifest::decision::publish_pack::{
     AgentChoice, BadAgent, ChosenAgents, ManifestFiles, NewPackVersion, new_version, other_change, set_pack_version,
 };
-use crate::encoding::{bytes_to_write, decode};
-use crate::git::checkout::Checkout;
-use crate::git::{Repository, RepositoryError};
-use crate::ids::{AgentKey, BlobId, CommitSha, TreePath};
-use crate::manifest::load::load_file;
-use crate::manifest::{Diagnostic, assemble};
-use crate::object::{Object, ObjectKey};
-use crate::policy::check_policies;
-use crate::settings::SourceOptions;
+use serin_manifest::load::load_file;
+use serin_manifest::{Diagnostic, assemble};
 
 /// The commit of a new version.
 #[derive(Debug)]

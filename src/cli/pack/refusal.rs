@@ -7,11 +7,12 @@ use std::sync::Arc;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::pack::content::{self, PACK_FILE};
 use crate::cli::pack::manifests::{ClonedManifests, data};
-use crate::decision::publish_pack::{self, NewPackVersion};
-use crate::encoding::decode_lossy;
-use crate::ids::TreePath;
-use crate::manifest::{ACCEPT_INVALID_PACK, Diagnostic, FileFields, PackCheck, place_in_manifest};
-use crate::object::Object;
+use serin_base::encoding::decode_lossy;
+use serin_base::ids::TreePath;
+use serin_base::object::Object;
+use serin_manifest::decision::publish_pack;
+use serin_manifest::decision::publish_pack::NewPackVersion;
+use serin_manifest::{ACCEPT_INVALID_PACK, Diagnostic, FileFields, PackCheck, place_in_manifest};
 
 impl ClonedManifests<'_> {
     /// Checks the `new` version, which has the files of `config_map`. `directory` is where they are

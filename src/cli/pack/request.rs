@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use crate::decision::publish_pack::EditChoice;
+use serin_manifest::decision::publish_pack::EditChoice;
 
 /// What the user asks for.
 #[derive(Clone, Debug, Default)]

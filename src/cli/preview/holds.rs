@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 
-use crate::api::AgentRuntime;
-use crate::api::duration::after;
 use crate::cli::preview::manifests::PreviewedManifests;
 use crate::cli::preview::source::KnownAgents;
-use crate::ids::AgentKey;
-use crate::object::ObjectKey;
-use crate::report::RolloutOutcome;
-use crate::rollout::rules::waiting::WaitCause;
+use serin_api::AgentRuntime;
+use serin_api::duration::after;
+use serin_base::ids::AgentKey;
+use serin_base::object::ObjectKey;
+use serin_engine::rules::waiting::WaitCause;
+use serin_report::RolloutOutcome;
 
 /// A note on the freeze that git has after the push, or that the push deletes.
 pub(super) fn freeze_note(before: &PreviewedManifests, pushed: &PreviewedManifests) -> Option<String> {

@@ -4,24 +4,24 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use crate::api::names::{
-    APPLIED_ANNOTATION, CONTENT_ANNOTATION, EDIT_ANNOTATION, PODS_ANNOTATION, SOURCE_LABEL, TRACKING_ANNOTATION,
-};
-use crate::api::version::{Edit, FIELDS};
-use crate::api::workload::{VersionSource, WORKLOAD};
-use crate::apply::{owned_fields, tracked_by};
 use crate::cli::common::connect::{connect, connection, with_cluster_timeout};
 use crate::cli::common::live_objects::LiveObjects;
 use crate::cli::exit::Failure;
 use crate::cli::preview::source::{KnownAgents, PreviewedSource};
-use crate::clock::{Clock, SystemClock};
-use crate::git::simulated::SimulatedRepository;
-use crate::git::{Repository, Revision};
-use crate::ids::{BranchName, TreePath};
-use crate::object::{FieldManager, Kind, Object, ObjectKey, Part};
-use crate::reconcile::sources::LoadedCommit;
-use crate::report::view::agent_views;
-use crate::settings::{Environment, GivenSettings, SourceOptions};
+use serin_api::names::{
+    APPLIED_ANNOTATION, CONTENT_ANNOTATION, EDIT_ANNOTATION, PODS_ANNOTATION, SOURCE_LABEL, TRACKING_ANNOTATION,
+};
+use serin_api::version::{Edit, FIELDS};
+use serin_api::workload::{VersionSource, WORKLOAD};
+use serin_base::ids::{BranchName, TreePath};
+use serin_base::object::{FieldManager, Kind, Object, ObjectKey, Part};
+use serin_controller::reconcile::sources::LoadedCommit;
+use serin_controller::settings::{Environment, GivenSettings, SourceOptions};
+use serin_git::simulated::SimulatedRepository;
+use serin_git::{Repository, Revision};
+use serin_io::clock::{Clock, SystemClock};
+use serin_manifest::apply::{owned_fields, tracked_by};
+use serin_report::view::agent_views;
 
 /// What a source has applied to a cluster, as a repository, and what happens to its agents.
 pub(super) struct LiveManifests {

@@ -5,25 +5,25 @@ use std::sync::Arc;
 
 use futures::FutureExt as _;
 
-use crate::api::analysis::placeholders::BuiltInArguments;
-use crate::api::prompt_pack::PromptPack;
-use crate::api::version::content::{VersionContent, references_to_content};
-use crate::apply::SyncPlan;
 use crate::cli::common::connect::repository_failure;
 use crate::cli::common::loaded_source::LoadedSource;
 use crate::cli::common::published_packs::PublishedPacks;
 use crate::cli::exit::Failure;
-use crate::git::Repository;
-use crate::ids::{AgentKey, TreePath, Uid};
-use crate::manifest::{Diagnostic, only_documents_at};
-use crate::object::{Kind, Object, ObjectKey};
-use crate::reconcile::memory::reference_index::{AgentReferences, Referent};
-use crate::reconcile::sources::manifest_history::restore_proven_pods;
-use crate::reconcile::sources::{LoadedCommit, Source};
-use crate::rollout::rules::conversations::inputs_of;
-use crate::rollout::state::recorded::RolloutState;
-use crate::settings::SourceOptions;
-use crate::simulation::FileTexts;
+use serin_api::analysis::placeholders::BuiltInArguments;
+use serin_api::prompt_pack::PromptPack;
+use serin_api::version::content::{VersionContent, references_to_content};
+use serin_base::ids::{AgentKey, TreePath, Uid};
+use serin_base::object::{Kind, Object, ObjectKey};
+use serin_controller::reconcile::memory::reference_index::{AgentReferences, Referent};
+use serin_controller::reconcile::sources::manifest_history::restore_proven_pods;
+use serin_controller::reconcile::sources::{LoadedCommit, Source};
+use serin_controller::settings::SourceOptions;
+use serin_controller::simulation::FileTexts;
+use serin_engine::rules::conversations::inputs_of;
+use serin_engine::state::recorded::RolloutState;
+use serin_git::Repository;
+use serin_manifest::apply::SyncPlan;
+use serin_manifest::{Diagnostic, only_documents_at};
 
 /// The manifests of a commit, of the working tree, or of a cluster.
 pub(super) struct PreviewedManifests {

@@ -3,12 +3,12 @@
 use jiff::SignedDuration;
 use serde::Serialize;
 
-use crate::api::VerdictRule;
-use crate::api::analysis::Metric;
-use crate::api::analysis::verdict::{OnUndecided, rounded};
-use crate::api::duration::render_duration;
-use crate::ids::MetricValue;
-use crate::text::{counted, one_line};
+use serin_api::VerdictRule;
+use serin_api::analysis::Metric;
+use serin_api::analysis::verdict::{OnUndecided, rounded};
+use serin_api::duration::render_duration;
+use serin_base::ids::MetricValue;
+use serin_base::text::{counted, one_line};
 
 /// What an analysis measures. Times are in seconds.
 #[derive(Clone, Debug, PartialEq, Serialize)]

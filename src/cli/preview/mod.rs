@@ -1,7 +1,7 @@
 //! `serin preview`: simulates what a push would do, before it is pushed.
 //!
 //! The simulation is Serin itself with another cluster, repository and clock
-//! ([`crate::simulation`]). It changes nothing, and only reads a cluster with `--context`.
+//! ([`serin_controller::simulation`]). It changes nothing, and only reads a cluster with `--context`.
 
 mod holds;
 mod input;
@@ -26,7 +26,6 @@ use indicatif::{ProgressBar, ProgressStyle};
 use rayon::iter::{IntoParallelIterator as _, ParallelIterator as _};
 use rendered::RenderedFlags;
 
-use crate::api::workload::{VersionSource, referenced_kind};
 use crate::cli::common::paint::Paint;
 use crate::cli::common::recorded_sources::{Reach, with_recorded_settings};
 use crate::cli::common::runtime::single_thread_runtime;
@@ -35,14 +34,15 @@ use crate::cli::output::{print_note, print_result, to_json, to_yaml};
 use crate::cli::preview::input::PreviewInput;
 use crate::cli::preview::report::{AgentPreview, ChangedObject, PreviewReport};
 use crate::cli::preview::simulate::{Moment, PlannedPush, PreviewEvent, SimulatedOutcome};
-use crate::encoding::text_of;
-use crate::ids::AgentKey;
-use crate::manifest::Diagnostic;
-use crate::report::preset::ResolvedPreset;
-use crate::settings::{Environment, GivenSettings, setting_flags};
 use crate::setup::values::VALUES_FILE;
-use crate::simulation::FileTexts;
-use crate::simulation::scenario_file::Scenario;
+use serin_api::workload::{VersionSource, referenced_kind};
+use serin_base::encoding::text_of;
+use serin_base::ids::AgentKey;
+use serin_controller::settings::{Environment, GivenSettings, setting_flags};
+use serin_controller::simulation::FileTexts;
+use serin_controller::simulation::scenario_file::Scenario;
+use serin_manifest::Diagnostic;
+use serin_report::preset::ResolvedPreset;
 
 pub const EXAMPLES: &str = "\
 Examples:

@@ -2,21 +2,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::api::Version;
 use crate::cli::common::connect::repository_failure;
 use crate::cli::common::overlay::check_overlay;
 use crate::cli::exit::Failure;
 use crate::cli::preview::manifests::PreviewedManifests;
 use crate::cli::preview::report::Change;
-use crate::ids::{AgentKey, TreePath};
-use crate::manifest::{
+use serin_api::Version;
+use serin_base::ids::{AgentKey, TreePath};
+use serin_base::object::{Kind, ObjectKey};
+use serin_cluster::policy::check_policies;
+use serin_engine::rules::on_edit::{ClusterManifest, rolls_out_edits};
+use serin_manifest::{
     Diagnostic, OnEdit, add_positions, check_edits, check_edits_of_pods, check_images, check_references,
     rejected_before,
 };
-use crate::object::{Kind, ObjectKey};
-use crate::policy::check_policies;
-use crate::report::status::AgentStatus;
-use crate::rollout::rules::on_edit::{ClusterManifest, rolls_out_edits};
+use serin_report::status::AgentStatus;
 
 /// The errors in all files, and what policies say about the changes.
 pub(super) async fn errors(

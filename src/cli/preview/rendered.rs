@@ -3,12 +3,12 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::api::workload::{TESTED_KINDS, followed_deployment, main_container};
 use crate::cli::common::exit::Failure;
 use crate::cli::common::rendered::read_rendered;
-use crate::manifest::rules::Rules;
-use crate::manifest::workload::followed::join;
-use crate::object::{ImageRef, Object};
+use serin_api::workload::{TESTED_KINDS, followed_deployment, main_container};
+use serin_base::object::{ImageRef, Object};
+use serin_manifest::rules::Rules;
+use serin_manifest::workload::followed::join;
 
 const NO_BASELINE: &str =
     "the preview assumes that the rendered pods differ from stable; to compare, add --rendered-before";

@@ -5,14 +5,14 @@ use std::fmt::Write as _;
 use jiff::SignedDuration;
 use serde::Serialize;
 
-use crate::api::duration::render_duration;
 use crate::cli::common::paint::Paint;
 use crate::cli::common::rollout_row::{STEP_WIDTH, header};
 use crate::cli::preview::simulate::{Moment, PreviewEvent};
-use crate::ids::AgentKey;
-use crate::report::preset::ResolvedPreset;
-use crate::simulation::indented;
-use crate::text::{counted, one_line};
+use serin_api::duration::render_duration;
+use serin_base::ids::AgentKey;
+use serin_base::text::{counted, one_line};
+use serin_controller::simulation::indented;
+use serin_report::preset::ResolvedPreset;
 
 /// What a push does. Scripts read it with `-o json`.
 #[derive(Debug, Serialize)]

@@ -8,37 +8,37 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::rendered::RenderedObjects;
-use crate::api::analysis::RolloutAnalysis;
-use crate::api::duration::after;
-use crate::api::preset::Preset;
-use crate::api::version::FIELDS;
-use crate::api::version::content::with_content_of;
-use crate::api::workload::progress_deadline;
-use crate::api::{AgentRuntime, AnalysisStep, Pause, Rollout, Step, Version};
 use crate::cli::common::gaps::gaps_of;
 use crate::cli::common::rollout_row::{RolloutRow, message_of, view_of};
 use crate::cli::preview::metric::PreviewedMetric;
-use crate::clock::Clock;
-use crate::cluster::simulated::PodBehaviour;
-use crate::decision::edit::{ObjectInFile, find_object};
-use crate::git::simulated::LoggedCommit;
-use crate::ids::{AgentKey, CommitSha, TreePath, Weight};
-use crate::manifest::rules::{KindRule, Rules};
-use crate::measurement::summary::AnalysisPlace;
-use crate::object::{Kind, Object, ObjectKey};
-use crate::report::status::AgentStatus;
-use crate::report::view::AgentView;
-use crate::rollout::ClusterManifest;
-use crate::rollout::rules::waiting::WaitCause;
-use crate::rollout::state::active::{ActiveRollout, Phase};
-use crate::rollout::state::recorded::RolloutState;
-use crate::settings::SourceOptions;
-use crate::simulation::scenario_file::Scenario;
-use crate::simulation::{
+use serin_api::analysis::RolloutAnalysis;
+use serin_api::duration::after;
+use serin_api::preset::Preset;
+use serin_api::version::FIELDS;
+use serin_api::version::content::with_content_of;
+use serin_api::workload::progress_deadline;
+use serin_api::{AgentRuntime, AnalysisStep, Pause, Rollout, Step, Version};
+use serin_base::ids::{AgentKey, CommitSha, TreePath, Weight};
+use serin_base::object::{Kind, Object, ObjectKey};
+use serin_base::text::one_line;
+use serin_cluster::simulated::PodBehaviour;
+use serin_controller::settings::SourceOptions;
+use serin_controller::simulation::scenario_file::Scenario;
+use serin_controller::simulation::{
     FileTexts, ScenarioError, ScenarioResult, Simulation, commit_diff, find_manifest, passing_value,
 };
-use crate::status_branch::status_path;
-use crate::text::one_line;
+use serin_engine::ClusterManifest;
+use serin_engine::rules::waiting::WaitCause;
+use serin_engine::state::active::{ActiveRollout, Phase};
+use serin_engine::state::recorded::RolloutState;
+use serin_git::simulated::LoggedCommit;
+use serin_io::clock::Clock;
+use serin_manifest::decision::edit::{ObjectInFile, find_object};
+use serin_manifest::rules::{KindRule, Rules};
+use serin_measurement::summary::AnalysisPlace;
+use serin_report::status::AgentStatus;
+use serin_report::status_branch::status_path;
+use serin_report::view::AgentView;
 
 /// How long a simulated pod takes to become available, if nothing delays it. Shorter than any
 /// deadline.

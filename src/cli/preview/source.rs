@@ -12,12 +12,12 @@ use crate::cli::common::source::source_of;
 use crate::cli::exit::{Failure, not_found, usage};
 use crate::cli::preview::PreviewArgs;
 use crate::cli::status::{BranchStatuses, statuses_on_branch};
-use crate::git::checkout::Checkout;
-use crate::ids::{AgentKey, CommitSha, TreePath};
-use crate::object::Object;
-use crate::report::status::AgentStatus;
-use crate::settings::resolve::load;
-use crate::settings::{Environment, GivenSettings, SettingsUse, SourceOptions};
+use serin_base::ids::{AgentKey, CommitSha, TreePath};
+use serin_base::object::Object;
+use serin_controller::settings::resolve::load;
+use serin_controller::settings::{Environment, GivenSettings, SettingsUse, SourceOptions};
+use serin_git::checkout::Checkout;
+use serin_report::status::AgentStatus;
 
 /// What is known about the agents before the push.
 #[derive(Clone, Default)]

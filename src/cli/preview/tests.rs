@@ -3,12 +3,12 @@ use jiff::{SignedDuration, Timestamp};
 use super::metric::PreviewedMetric;
 use super::simulate::PodSpeed;
 use super::*;
-use crate::ids::TreePath;
-use crate::report::status::AgentStatus;
-use crate::settings::SourceOptions;
-use crate::simulation::Simulation;
-use crate::status_branch::status_path;
-use crate::stored::read_document;
+use serin_base::ids::TreePath;
+use serin_controller::settings::SourceOptions;
+use serin_controller::simulation::Simulation;
+use serin_engine::stored::read_document;
+use serin_report::status::AgentStatus;
+use serin_report::status_branch::status_path;
 
 const AGENT: &str = "\
 apiVersion: omnia.altairalabs.ai/v1alpha1

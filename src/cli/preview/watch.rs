@@ -14,9 +14,9 @@ use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::{CLEAR, StdoutReader, print_more};
 use crate::cli::preview::input::PreviewInput;
 use crate::cli::preview::{PreviewArgs, render};
-use crate::ids::TreePath;
-use crate::manifest::is_manifest;
-use crate::settings::{Environment, GivenSettings};
+use serin_base::ids::TreePath;
+use serin_controller::settings::{Environment, GivenSettings};
+use serin_manifest::is_manifest;
 
 /// How long to wait for more changes. An editor writes a file in several steps.
 const DEBOUNCE: Duration = Duration::from_millis(20);

@@ -13,14 +13,14 @@ use crate::cli::common::signals::StopSignals;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::{print_note, print_result};
 use crate::cli::run::reload::{SettingsWatch, start_again};
-use crate::clock::SystemClock;
-use crate::measure::HttpMetricSource;
-use crate::reconcile::daemon::serve::{DaemonProcess, ServeError};
-use crate::reconcile::daemon::{Daemon, StopReason};
-use crate::settings::print::render_config;
-use crate::settings::resolve::{LoadedSettings, load};
-use crate::settings::{Environment, GivenSettings, SettingsUse, setting_flags};
-use crate::telemetry::{Metrics, event, start_logging};
+use serin_controller::reconcile::daemon::serve::{DaemonProcess, ServeError};
+use serin_controller::reconcile::daemon::{Daemon, StopReason};
+use serin_controller::settings::print::render_config;
+use serin_controller::settings::resolve::{LoadedSettings, load};
+use serin_controller::settings::{Environment, GivenSettings, SettingsUse, setting_flags};
+use serin_controller::telemetry::{Metrics, event, start_logging};
+use serin_io::clock::SystemClock;
+use serin_measure::HttpMetricSource;
 
 /// Flags of `serin run`.
 #[derive(Debug, clap::Args)]

@@ -9,11 +9,11 @@ use std::os::unix::process::CommandExt as _;
 use std::process::Command;
 use std::time::Duration;
 
-use crate::chain::Chain;
-use crate::reconcile::daemon::serve::check_restart;
-use crate::settings::resolve::{LoadedSettings, load};
-use crate::settings::{Environment, GivenSettings, SettingsUse};
-use crate::telemetry::{Metrics, event};
+use serin_base::chain::Chain;
+use serin_controller::reconcile::daemon::serve::check_restart;
+use serin_controller::settings::resolve::{LoadedSettings, load};
+use serin_controller::settings::{Environment, GivenSettings, SettingsUse};
+use serin_controller::telemetry::{Metrics, event};
 
 /// How often the file is read. The kubelet updates a mounted ConfigMap about once a minute.
 const READ_INTERVAL: Duration = Duration::from_secs(2);

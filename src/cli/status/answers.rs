@@ -1,12 +1,12 @@
 //! The commands that show the answers of a rejected version. The cluster stores none of them.
 
-use crate::api::workload::{RolloutMode, followed_deployment, pod_source, service_name};
-use crate::api::{AnalysisStep, Step};
-use crate::object::Object;
-use crate::report::SourceStatus;
-use crate::report::status::AgentStatus;
-use crate::rollout::state::candidates::RejectedCandidate;
-use crate::text::shell_word;
+use serin_api::workload::{RolloutMode, followed_deployment, pod_source, service_name};
+use serin_api::{AnalysisStep, Step};
+use serin_base::object::Object;
+use serin_base::text::shell_word;
+use serin_engine::state::candidates::RejectedCandidate;
+use serin_report::SourceStatus;
+use serin_report::status::AgentStatus;
 
 /// `source` is `None` if the user may not read Serin's state.
 pub(super) fn commands(agent: &Object, status: &AgentStatus, source: Option<&SourceStatus>) -> Vec<String> {

@@ -5,27 +5,27 @@ use std::sync::Arc;
 
 use futures::future::try_join_all;
 
-use crate::api::deploy_tool::{ProblemState, ToolStatus, VersionParts};
-use crate::api::names::TRACK_LABEL;
-use crate::api::workload::{followed_deployment, workload_kind};
-use crate::chain::Chain;
 use crate::cli::common::connect::{cluster_failure, connection, with_cluster_timeout};
 use crate::cli::common::daemons::SerinStates;
 use crate::cli::common::selection::Selection;
 use crate::cli::exit::Failure;
 use crate::cli::status::{Shown, answers};
-use crate::clock::{Clock, SystemClock};
-use crate::cluster::api_server::{ApiServer, ApiServerOptions};
-use crate::cluster::{Cluster, ClusterError, ClusterReader as _};
-use crate::ids::AgentKey;
-use crate::measure::open_connections;
-use crate::object::{Kind, Object, ObjectKey};
-use crate::reconcile::follow::live::applier_of;
-use crate::report::view::{AgentView, agent_views};
-use crate::report::{AgentPods, restarted_pods};
-use crate::rollout::RouterKind;
-use crate::settings::{Environment, GivenSettings};
-use crate::workload::AgentSide;
+use serin_api::deploy_tool::{ProblemState, ToolStatus, VersionParts};
+use serin_api::names::TRACK_LABEL;
+use serin_api::workload::{followed_deployment, workload_kind};
+use serin_base::chain::Chain;
+use serin_base::ids::AgentKey;
+use serin_base::object::{Kind, Object, ObjectKey};
+use serin_cluster::api_server::{ApiServer, ApiServerOptions};
+use serin_cluster::{Cluster, ClusterError, ClusterReader as _};
+use serin_controller::reconcile::follow::live::applier_of;
+use serin_controller::settings::{Environment, GivenSettings};
+use serin_engine::RouterKind;
+use serin_io::clock::{Clock, SystemClock};
+use serin_measure::open_connections;
+use serin_report::view::{AgentView, agent_views};
+use serin_report::{AgentPods, restarted_pods};
+use serin_workload::AgentSide;
 
 /// The metrics port of a facade.
 const METRICS_PORT: u16 = 8081;

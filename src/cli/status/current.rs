@@ -7,15 +7,15 @@ use crate::cli::common::daemons::SerinStates;
 use crate::cli::common::selection::Selection;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::status::status_branch::StatusBranchReader;
-use crate::clock::{Clock, SystemClock};
-use crate::cluster::ClusterReader as _;
-use crate::ids::{AgentKey, CommitSha};
-use crate::object::ObjectKey;
-use crate::report::SourceStatus;
-use crate::report::status::AgentStatus;
-use crate::report::view::AgentView;
-use crate::rollout::RolloutState;
-use crate::settings::{Environment, GivenSettings};
+use serin_base::ids::{AgentKey, CommitSha};
+use serin_base::object::ObjectKey;
+use serin_cluster::ClusterReader as _;
+use serin_controller::settings::{Environment, GivenSettings};
+use serin_engine::RolloutState;
+use serin_io::clock::{Clock, SystemClock};
+use serin_report::SourceStatus;
+use serin_report::status::AgentStatus;
+use serin_report::view::AgentView;
 
 /// An agent in the cluster.
 pub struct AgentInCluster {

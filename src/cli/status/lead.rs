@@ -2,19 +2,19 @@
 
 use jiff::Timestamp;
 
-use crate::api::conditions::Reason;
-use crate::api::names::candidate_deployment;
-use crate::decision::RollbackReason;
-use crate::report::statements::statement_lines;
-use crate::report::status::AgentStatus;
-use crate::report::times::moment;
-use crate::report::view::AgentView;
-use crate::rollout::PhaseName;
-use crate::rollout::state::candidates::RejectedCandidate;
-use crate::rollout::state::delivery::ChangeState;
-use crate::rollout::state::followed::DeployRecord;
-use crate::rollout::status::details::RevertState;
-use crate::text::{counted, without_controls};
+use serin_api::conditions::Reason;
+use serin_api::names::candidate_deployment;
+use serin_base::text::{counted, without_controls};
+use serin_engine::PhaseName;
+use serin_engine::state::candidates::RejectedCandidate;
+use serin_engine::state::delivery::ChangeState;
+use serin_engine::state::followed::DeployRecord;
+use serin_engine::status::details::RevertState;
+use serin_manifest::decision::RollbackReason;
+use serin_report::statements::statement_lines;
+use serin_report::status::AgentStatus;
+use serin_report::times::moment;
+use serin_report::view::AgentView;
 
 /// The longest label, and the spaces after it.
 const LABEL_WIDTH: usize = 12;

@@ -2,10 +2,10 @@
 
 use jiff::Timestamp;
 
-use crate::report::status::AgentStatus;
-use crate::report::times::span;
-use crate::report::view::AgentView;
-use crate::text::{render_columns, render_table};
+use serin_base::text::{render_columns, render_table};
+use serin_report::status::AgentStatus;
+use serin_report::times::span;
+use serin_report::view::AgentView;
 
 const HEADERS: [&str; 10] =
     ["NAMESPACE", "NAME", "READY", "STATUS", "STEP", "WEIGHT", "STABLE", "CANDIDATE", "AGE", "MESSAGE"];

@@ -2,14 +2,12 @@
 //!
 //! It reads the cluster or the status branch, and does not need the daemon.
 
-#[cfg(test)]
-pub mod advice_tests;
 mod answers;
 mod cluster;
 mod current;
 mod lead;
 mod list;
-mod page;
+pub mod page;
 #[cfg(test)]
 mod serin_tests;
 pub(super) mod status_branch;
@@ -32,13 +30,13 @@ use crate::cli::status::cluster::LiveAgents;
 use crate::cli::status::list::render_list;
 use crate::cli::status::page::{render_page, render_restarts};
 use crate::cli::status::status_branch::StatusBranchReader;
-use crate::clock::{Clock, SystemClock};
-use crate::report::view;
-use crate::settings::{Environment, GivenSettings, setting_flags};
-use crate::text::render_columns;
+use serin_base::text::render_columns;
+use serin_controller::settings::{Environment, GivenSettings, setting_flags};
+use serin_io::clock::{Clock, SystemClock};
+use serin_report::view;
 
-pub use crate::report::{AgentPods, DecisionView, NextEvent, PodCounts, StepState, StepView, UnreadyPod};
 pub use current::{AgentInCluster, BranchStatuses, live_agent, status_on_branch, statuses_on_branch};
+pub use serin_report::{AgentPods, DecisionView, NextEvent, PodCounts, StepState, StepView, UnreadyPod};
 
 pub const EXAMPLES: &str = "\
 Examples:

@@ -6,18 +6,18 @@ use jiff::Timestamp;
 
 use super::lead::lead;
 use super::list::with_old_pods_warning;
-use crate::measurement::cases::QuotedAnswers;
-use crate::measurement::pairwise::PairwiseResult;
-use crate::measurement::records::{MetricRecord, TakenMeasurement};
-use crate::report::history::MetricHistory;
-use crate::report::statements::statement_lines;
-use crate::report::times::{absolute, moment, span};
-use crate::report::view::AgentView;
-use crate::report::{DecisionView, PodCounts, RolloutOutcome, StepState, StepView};
-use crate::rollout::PhaseName;
-use crate::rollout::state::followed::DeployRecord;
-use crate::text::{counted, one_line, render_columns, without_controls};
-use crate::workload::AgentSide;
+use serin_base::text::{counted, one_line, render_columns, without_controls};
+use serin_engine::PhaseName;
+use serin_engine::state::followed::DeployRecord;
+use serin_measurement::cases::QuotedAnswers;
+use serin_measurement::pairwise::PairwiseResult;
+use serin_measurement::records::{MetricRecord, TakenMeasurement};
+use serin_report::history::MetricHistory;
+use serin_report::statements::statement_lines;
+use serin_report::times::{absolute, moment, span};
+use serin_report::view::AgentView;
+use serin_report::{DecisionView, PodCounts, RolloutOutcome, StepState, StepView};
+use serin_workload::AgentSide;
 
 /// How many pods, measurements of a metric, decisions and rejected candidates are shown. `-o json`
 /// has all.
@@ -26,7 +26,7 @@ const MAX_ROWS: usize = 5;
 /// The spaces between two columns.
 const COLUMN_GAP: usize = 3;
 
-pub(super) fn render_page(view: &AgentView, now: Timestamp) -> String {
+pub fn render_page(view: &AgentView, now: Timestamp) -> String {
     let mut page = render_columns(&head(view, now));
     let mut section = |title: &str, text: String| {
         if !text.is_empty() {

@@ -2,7 +2,7 @@ use serde_json::json;
 
 use super::*;
 use crate::cli::common::daemons::SerinStates;
-use crate::object::Object;
+use serin_base::object::Object;
 
 const SOURCES: &str = "\
 version: 1
@@ -64,7 +64,7 @@ fn a_serin_that_does_not_run_is_reported() {
 
 #[tokio::test]
 async fn an_agent_whose_first_manifest_is_invalid_is_listed_and_found_by_its_name() {
-    let cluster = crate::cluster::simulated::SimulatedCluster::new(std::sync::Arc::new(SystemClock));
+    let cluster = serin_cluster::simulated::SimulatedCluster::new(std::sync::Arc::new(SystemClock));
     let states = state(SOURCES, "pod", "2026-01-02T16:20:30Z");
     let show = async |agent: Option<&str>| {
         let live = LiveAgents::list(&cluster, &Selection::parse(agent, None).unwrap(), &states).await;

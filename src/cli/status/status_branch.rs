@@ -5,7 +5,6 @@ use std::path::Path;
 
 use jiff::Timestamp;
 
-use crate::chain::Chain;
 use crate::cli::common::connect::{CommandMirror, command_mirror, repository_failure};
 use crate::cli::common::recorded_sources::{BRANCH, recorded_branch};
 use crate::cli::common::selection::Selection;
@@ -13,19 +12,20 @@ use crate::cli::common::user_git::{read_git, user_git};
 use crate::cli::exit::{ExitStatus, Failure, not_found, usage};
 use crate::cli::output::print_note;
 use crate::cli::status::Shown;
-use crate::commit::CommitInfo;
-use crate::git::checkout::{Checkout, MAIN_BRANCH};
-use crate::git::{Repository, RepositoryError};
-use crate::ids::{AgentKey, BlobId, BranchName, CommitSha, TreePath};
-use crate::report::history::RolloutHistory;
-use crate::report::status::AgentStatus;
-use crate::report::times::moment;
-use crate::report::view::AgentView;
-use crate::settings::resolve::load;
-use crate::settings::{Environment, GivenSettings, SettingsUse};
-use crate::spelling::nearest;
-use crate::status_branch::{DEFAULT_PREFIX, history_directory, status_path};
-use crate::status_reader::{read_blob, read_blobs};
+use serin_base::chain::Chain;
+use serin_base::commit::CommitInfo;
+use serin_base::ids::{AgentKey, BlobId, BranchName, CommitSha, TreePath};
+use serin_base::spelling::nearest;
+use serin_controller::settings::resolve::load;
+use serin_controller::settings::{Environment, GivenSettings, SettingsUse};
+use serin_controller::status_reader::{read_blob, read_blobs};
+use serin_git::checkout::{Checkout, MAIN_BRANCH};
+use serin_git::{Repository, RepositoryError};
+use serin_report::history::RolloutHistory;
+use serin_report::status::AgentStatus;
+use serin_report::status_branch::{DEFAULT_PREFIX, history_directory, status_path};
+use serin_report::times::moment;
+use serin_report::view::AgentView;
 
 /// How many rollouts of an agent are read.
 const MAX_ROLLOUTS: usize = 20;
@@ -355,7 +355,7 @@ mod tests {
     use std::process::Command;
 
     use super::*;
-    use crate::status_reader::MAX_FILE_BYTES;
+    use serin_controller::status_reader::MAX_FILE_BYTES;
 
     fn git(directory: &Path, arguments: &[&str]) -> String {
         let who = ["-c", "user.name=Ann", "-c", "user.email=ann@example.com", "-c", "commit.gpgsign=false"];

@@ -4,12 +4,12 @@ use jiff::Timestamp;
 use serde_json::json;
 
 use super::*;
-use crate::api::names;
 use crate::cli::common::daemons::SerinStates;
-use crate::cluster::ClusterError;
-use crate::cluster::simulated::{ClusterFault, SimulatedCluster};
-use crate::object::{Kind, Object};
-use crate::report::view::{AgentView, agent_views};
+use serin_api::names;
+use serin_base::object::{Kind, Object};
+use serin_cluster::ClusterError;
+use serin_cluster::simulated::{ClusterFault, SimulatedCluster};
+use serin_report::view::{AgentView, agent_views};
 
 fn object(value: serde_json::Value) -> Arc<Object> {
     Arc::new(Object::from_value(value).unwrap())

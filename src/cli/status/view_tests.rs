@@ -7,19 +7,19 @@ use serde_json::{Value, json};
 
 use super::page::render_line;
 use super::*;
-use crate::commit::CommitInfo;
-use crate::decision::RollbackReason;
-use crate::ids::{AgentKey, CommitSha, Digest, RolloutId, Weight};
-use crate::object::Object;
-use crate::report::history::RolloutHistory;
-use crate::report::status::AgentStatus;
-use crate::report::view::AgentView;
-use crate::report::{
+use serin_base::commit::CommitInfo;
+use serin_base::ids::{AgentKey, CommitSha, Digest, RolloutId, Weight};
+use serin_base::object::Object;
+use serin_engine::PhaseName;
+use serin_engine::state::candidates::{CandidateVersion, RejectedCandidate};
+use serin_engine::state::recorded::RolloutState;
+use serin_manifest::decision::RollbackReason;
+use serin_report::history::RolloutHistory;
+use serin_report::status::AgentStatus;
+use serin_report::view::AgentView;
+use serin_report::{
     FormatVersion, HistoryEvent, LastOutcome, PromotionRevert, RolloutOutcome, RolloutStatus, StepHistory,
 };
-use crate::rollout::PhaseName;
-use crate::rollout::state::candidates::{CandidateVersion, RejectedCandidate};
-use crate::rollout::state::recorded::RolloutState;
 
 fn now() -> Timestamp {
     at("10:12:30")
@@ -108,7 +108,7 @@ fn deployments() -> Vec<Arc<Object>> {
             "kind": "Deployment",
             "metadata": {
                 "namespace": "shop", "name": name, "ownerReferences": [{"uid": "u", "controller": true}],
-                "annotations": {crate::api::names::VERSION_ANNOTATION: "b"},
+                "annotations": {serin_api::names::VERSION_ANNOTATION: "b"},
             },
             "spec": {"replicas": wanted},
             "status": {"readyReplicas": ready, "availableReplicas": ready},
@@ -144,7 +144,7 @@ fn old_pods_of_stable_do_not_count_as_its_version() {
         assert!(summary.contains(warning), "{summary}");
     }
 
-    view.status.rollout.as_mut().unwrap().delivered_weight = crate::ids::Weight::FULL;
+    view.status.rollout.as_mut().unwrap().delivered_weight = serin_base::ids::Weight::FULL;
     assert!(render_page(&view, now()).contains("100% candidate"));
 
     // In a rollback, the weight includes old pods that may not be available.
@@ -529,7 +529,7 @@ fn each_phase_says_what_happens_next() {
 #[test]
 fn pods_that_are_not_ready_have_a_reason() {
     let pod = |name: &str, track: &str, status: Value| {
-        let labels = json!({"app.kubernetes.io/instance": "support", crate::api::names::TRACK_LABEL: track});
+        let labels = json!({"app.kubernetes.io/instance": "support", serin_api::names::TRACK_LABEL: track});
         let metadata = json!({"namespace": "shop", "name": name, "labels": labels});
         object(json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "status": status}))
     };

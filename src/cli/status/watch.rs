@@ -9,8 +9,6 @@ use std::time::Duration;
 use futures::{FutureExt as _, StreamExt as _};
 use jiff::Timestamp;
 
-use crate::api::duration::elapsed;
-use crate::api::names;
 use crate::cli::common::connect::{
     CLUSTER_TIMEOUT, cluster_failure, cluster_timed_out, connection, with_cluster_timeout,
 };
@@ -23,15 +21,17 @@ use crate::cli::status::cluster::LiveAgents;
 use crate::cli::status::page::render_line;
 use crate::cli::status::status_branch::StatusBranchReader;
 use crate::cli::status::{Shown, StatusArgs, StatusFormat, render, render_data};
-use crate::clock::{Clock, SystemClock};
-use crate::cluster::api_server::{ApiServer, ApiServerOptions, WatchState, WatchedKind};
-use crate::cluster::{ClusterError, ClusterReader as _};
-use crate::manifest::Namespaces;
-use crate::object::Kind;
-use crate::report::view::AgentView;
-use crate::rollout::RouterKind;
-use crate::settings::{Environment, GivenSettings};
-use crate::text::{one_line, without_controls};
+use serin_api::duration::elapsed;
+use serin_api::names;
+use serin_base::object::Kind;
+use serin_base::text::{one_line, without_controls};
+use serin_cluster::api_server::{ApiServer, ApiServerOptions, WatchState, WatchedKind};
+use serin_cluster::{ClusterError, ClusterReader as _};
+use serin_controller::settings::{Environment, GivenSettings};
+use serin_engine::RouterKind;
+use serin_io::clock::{Clock, SystemClock};
+use serin_manifest::Namespaces;
+use serin_report::view::AgentView;
 
 /// How often ages are redrawn and the connection is checked.
 const REDRAW_INTERVAL: Duration = Duration::from_secs(1);

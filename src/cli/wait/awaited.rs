@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use crate::cli::common::clone::UserClone;
 use crate::cli::exit::Failure;
-use crate::git::Repository;
-use crate::ids::{BranchName, CommitSha, TreePath};
-use crate::rollout::status::details::{CommitDetails, CommitProgress, ReleaseDetails};
+use serin_base::ids::{BranchName, CommitSha, TreePath};
+use serin_engine::status::details::{CommitDetails, CommitProgress, ReleaseDetails};
+use serin_git::Repository;
 
 /// The questions that a [`Repository`] answers only up to a limit.
 pub trait GitLog {

@@ -3,21 +3,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::api::names::APPLIED_BY_ANNOTATION;
-use crate::api::version::content::VersionContent;
-use crate::api::workload::{followed_deployment, revert_paths};
-use crate::git::{Repository, RepositoryError};
-use crate::ids::{AgentKey, CommitSha, TreePath};
-use crate::manifest::load::load_file;
-use crate::manifest::{Desired, Diagnostic, POLICY_FILE, assemble};
-use crate::object::{Kind, Object, ObjectKey};
-use crate::reconcile::follow::history::RevertPaths;
-use crate::reconcile::sources::manifest_history::read_manifest;
-use crate::reconcile::sources::{LoadedCommit, Source};
-use crate::report::applied::SourceRecord;
-use crate::report::commit_result::CommittedChange;
-use crate::rollout::input::freeze::FREEZE_FILE;
-use crate::settings::SourceOptions;
+use serin_api::names::APPLIED_BY_ANNOTATION;
+use serin_api::version::content::VersionContent;
+use serin_api::workload::{followed_deployment, revert_paths};
+use serin_base::ids::{AgentKey, CommitSha, TreePath};
+use serin_base::object::{Kind, Object, ObjectKey};
+use serin_controller::reconcile::follow::history::RevertPaths;
+use serin_controller::reconcile::sources::manifest_history::read_manifest;
+use serin_controller::reconcile::sources::{LoadedCommit, Source};
+use serin_controller::settings::SourceOptions;
+use serin_engine::input::freeze::FREEZE_FILE;
+use serin_git::{Repository, RepositoryError};
+use serin_manifest::load::load_file;
+use serin_manifest::{Desired, Diagnostic, POLICY_FILE, assemble};
+use serin_report::applied::SourceRecord;
+use serin_report::commit_result::CommittedChange;
 
 /// How many commits stay loaded.
 const MAX_LOADED: usize = 16;

@@ -12,17 +12,17 @@ use super::named_commit::{NamedCommit, unfetched_commit_note};
 use super::poller::{LiveRelease, VerdictPoller, read, read_states};
 use super::siblings::unobserved_sibling;
 use super::{WaitArgs, not_found};
-use crate::api::conditions::{ConditionType, Reason};
-use crate::api::workload::{checks_release, followed_deployment};
 use crate::cli::common::selection::Selection;
 use crate::cli::common::switched_agent::SwitchedAgent;
 use crate::cli::exit::{ExitStatus, Failure, usage};
 use crate::cli::output::{print_note, print_result};
-use crate::object::Object;
-use crate::report::release_result::{AwaitedRelease, UNOBSERVED, is_deployed, last_commit_note};
-use crate::report::wait::ChangeResult;
-use crate::settings::{Environment, GivenSettings};
-use crate::text::one_line;
+use serin_api::conditions::{ConditionType, Reason};
+use serin_api::workload::{checks_release, followed_deployment};
+use serin_base::object::Object;
+use serin_base::text::one_line;
+use serin_controller::settings::{Environment, GivenSettings};
+use serin_report::release_result::{AwaitedRelease, UNOBSERVED, is_deployed, last_commit_note};
+use serin_report::wait::ChangeResult;
 
 const POLL: Duration = Duration::from_secs(1);
 

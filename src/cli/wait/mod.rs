@@ -11,19 +11,17 @@
 //! | `revert_paths`, `other_files` | find the verdict on the files that another tool deploys |
 //! | `in_cluster`, `poller`, `named_commit`, `tool_sync`, `siblings` | do the same in the cluster |
 
-mod awaited;
+pub mod awaited;
 mod changes;
 mod in_cluster;
 mod named_commit;
-mod other_files;
+pub mod other_files;
 mod poller;
 mod replay;
 mod revert_paths;
 mod siblings;
-#[cfg(test)]
-pub mod simulated;
-mod source;
-mod tool_sync;
+pub mod source;
+pub mod tool_sync;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -39,13 +37,13 @@ use crate::cli::common::selection::Selection;
 use crate::cli::common::status_branches::{named_branch, status_patterns};
 use crate::cli::exit::{ExitStatus, Failure, usage};
 use crate::cli::output::{print_note, print_result};
-use crate::git::checkout::{Checkout, MAIN_BRANCH};
-use crate::ids::{BranchName, CommitSha, TreePath};
-use crate::report::ClusterRecord;
-use crate::report::applied::SourceRecord;
-use crate::report::wait::ChangeResult;
-use crate::settings::{Environment, GivenSettings, parse_seconds, setting_flags};
-use crate::text::{one_line, some_of};
+use serin_base::ids::{BranchName, CommitSha, TreePath};
+use serin_base::text::{one_line, some_of};
+use serin_controller::settings::{Environment, GivenSettings, parse_seconds, setting_flags};
+use serin_git::checkout::{Checkout, MAIN_BRANCH};
+use serin_report::ClusterRecord;
+use serin_report::applied::SourceRecord;
+use serin_report::wait::ChangeResult;
 
 use awaited::AwaitedCommits;
 use source::{AwaitedSource, RecordPlace};
@@ -339,7 +337,7 @@ fn has_commit(clone: &UserClone, record: &SourceRecord, commit: &CommitSha) -> b
     tips.any(|tip| clone.read(&["merge-base", "--is-ancestor", "--", commit.as_str(), &tip]).is_ok())
 }
 
-fn text_of(result: &ChangeResult) -> &str {
+pub fn text_of(result: &ChangeResult) -> &str {
     match result {
         ChangeResult::Pending(text)
         | ChangeResult::Live(text)
@@ -352,7 +350,7 @@ fn text_of(result: &ChangeResult) -> &str {
 }
 
 /// The exit code and the last words. `None`: the wait goes on. A failure does not wait for others.
-fn outcome(
+pub fn outcome(
     results: &[(String, ChangeResult)],
     sources: &[AwaitedSource],
     is_timed_out: bool,

@@ -5,18 +5,18 @@ use std::path::Path;
 use super::awaited::{AwaitedCommits, GitLog as _};
 use super::not_found;
 use super::other_files::FileReach;
-use crate::api::deploy_tool::{DeployTool, ToolRevision, ToolStatus};
-use crate::api::names::{RETRY_ANNOTATION, REVISION_ANNOTATION};
-use crate::api::workload::revert_paths;
 use crate::cli::common::clone::{UserClone, literal};
 use crate::cli::common::switched_agent::SwitchedAgent;
 use crate::cli::exit::{Failure, usage};
 use crate::cli::output::print_note;
-use crate::decision::by_hand::ManualOutcome;
-use crate::ids::{CommitSha, TreePath};
-use crate::object::{Object, ObjectKey};
-use crate::reconcile::follow::live::applier_of;
-use crate::report::release_result::recent_commits;
+use serin_api::deploy_tool::{DeployTool, ToolRevision, ToolStatus};
+use serin_api::names::{RETRY_ANNOTATION, REVISION_ANNOTATION};
+use serin_api::workload::revert_paths;
+use serin_base::ids::{CommitSha, TreePath};
+use serin_base::object::{Object, ObjectKey};
+use serin_controller::reconcile::follow::live::applier_of;
+use serin_manifest::decision::by_hand::ManualOutcome;
+use serin_report::release_result::recent_commits;
 
 /// Each commit that is skipped as documentation costs a git command.
 const MAX_SKIPPED: usize = 20;

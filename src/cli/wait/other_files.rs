@@ -1,21 +1,21 @@
 //! The result of a commit outside of `revertPaths`, which the tool of an agent may deploy too.
 
 use super::awaited::AwaitedCommits;
-use crate::api::deploy_tool::ProblemState;
-use crate::blame::is_documentation;
-use crate::ids::{AgentKey, CommitSha, TreePath};
-use crate::report::applied::SyncRecord;
-use crate::report::commit_result::{LIVE, LaterState};
-use crate::report::status::AgentStatus;
-use crate::report::wait::ChangeResult;
-use crate::rollout::state::followed::DeployRecord;
-use crate::rollout::status::details::ReleaseDetails;
 use crate::setup::values::VALUES_FILE;
+use serin_api::deploy_tool::ProblemState;
+use serin_base::ids::{AgentKey, CommitSha, TreePath};
+use serin_engine::state::followed::DeployRecord;
+use serin_engine::status::details::ReleaseDetails;
+use serin_report::applied::SyncRecord;
+use serin_report::commit_result::{LIVE, LaterState};
+use serin_report::status::AgentStatus;
+use serin_report::wait::ChangeResult;
+use serin_revert::blame::is_documentation;
 
 /// Whether a tool may deploy a changed file for an agent. This guess never passes a release that
 /// Serin has seen. It only says how long to wait for one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum FileReach {
+pub enum FileReach {
     /// It is documentation, a manifest that Serin applies, or Serin's own values.
     Never,
     /// It is prose, which can also be a prompt, or is in the `revertPaths` of another agent.

@@ -8,21 +8,21 @@ use super::awaited::AwaitedCommits;
 use super::named_commit::{NamedCommit, reports_commits};
 use super::other_files::FileReach;
 use super::tool_sync::{ArrivalReader, CommitArrival};
-use crate::api::conditions::ConditionType;
-use crate::api::workload::{TESTED_KINDS, checks_release, followed_deployment};
 use crate::cli::common::connect::{cluster_failure, with_cluster_timeout};
 use crate::cli::common::daemons::SerinStates;
 use crate::cli::common::selection::Selection;
 use crate::cli::common::switched_agent::SwitchedAgent;
 use crate::cli::exit::Failure;
 use crate::cli::output::print_note;
-use crate::ids::BranchName;
-use crate::object::{Object, ObjectKey};
-use crate::reconcile::follow::live::release_id;
-use crate::report::release_result::{AwaitedRelease, ReleaseWait, has_only_unconfirmed_commit, recent_commits};
-use crate::report::wait::ChangeResult;
-use crate::rollout::input::deployed::ReleaseId;
-use crate::rollout::status::details::{REPORTING_TIME, with_details};
+use serin_api::conditions::ConditionType;
+use serin_api::workload::{TESTED_KINDS, checks_release, followed_deployment};
+use serin_base::ids::BranchName;
+use serin_base::object::{Object, ObjectKey};
+use serin_controller::reconcile::follow::live::release_id;
+use serin_engine::input::deployed::ReleaseId;
+use serin_engine::status::details::{REPORTING_TIME, with_details};
+use serin_report::release_result::{AwaitedRelease, ReleaseWait, has_only_unconfirmed_commit, recent_commits};
+use serin_report::wait::ChangeResult;
 
 /// Finds the release that `--commit` stands for, and its result.
 pub(super) struct VerdictPoller<'a> {

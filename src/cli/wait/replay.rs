@@ -6,17 +6,17 @@ use super::other_files::{AwaitedSync, SyncProgress};
 use super::source::{AwaitedSource, unseen};
 use crate::cli::common::connect::repository_failure;
 use crate::cli::exit::Failure;
-use crate::git::RepositoryError;
-use crate::ids::{AgentKey, CommitSha, TreePath};
-use crate::object::ObjectKey;
-use crate::report::applied::SourceRecord;
-use crate::report::commit_result::LaterState;
-use crate::report::history::RolloutHistory;
-use crate::report::release_result::UNOBSERVED;
-use crate::report::status::AgentStatus;
-use crate::report::wait::ChangeResult;
-use crate::status_branch::{agent_directory, status_path};
-use crate::status_reader::{read_blob, read_file};
+use serin_base::ids::{AgentKey, CommitSha, TreePath};
+use serin_base::object::ObjectKey;
+use serin_controller::status_reader::{read_blob, read_file};
+use serin_git::RepositoryError;
+use serin_report::applied::SourceRecord;
+use serin_report::commit_result::LaterState;
+use serin_report::history::RolloutHistory;
+use serin_report::release_result::UNOBSERVED;
+use serin_report::status::AgentStatus;
+use serin_report::status_branch::{agent_directory, status_path};
+use serin_report::wait::ChangeResult;
 
 impl AwaitedSource {
     /// Reads the new commits of the status branch, up to its `tip`.

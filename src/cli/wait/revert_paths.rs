@@ -1,11 +1,11 @@
 //! The result of the commits to the `revertPaths` of a followed agent, from its published verdicts.
 
 use super::awaited::AwaitedCommits;
-use crate::ids::CommitSha;
-use crate::report::commit_result::LaterState;
-use crate::report::wait::ChangeResult;
-use crate::rollout::status::details::ReleaseDetails;
-use crate::rollout::status::verdict::{VerdictCause, VerdictState};
+use serin_base::ids::CommitSha;
+use serin_engine::status::details::ReleaseDetails;
+use serin_engine::status::verdict::{VerdictCause, VerdictState};
+use serin_report::commit_result::LaterState;
+use serin_report::wait::ChangeResult;
 
 pub(super) struct AwaitedChange {
     /// The last awaited commit to `revertPaths`, or the merge that has brought it to the branch.

@@ -1,10 +1,10 @@
 //! Whether a verdict includes the app's other workloads as they are now.
 
-use crate::api::siblings::template_digest;
-use crate::api::workload::TESTED_KINDS;
 use crate::cli::common::switched_agent::SwitchedAgent;
-use crate::object::{Object, ObjectKey};
-use crate::rollout::status::details::StatusDetails;
+use serin_api::siblings::template_digest;
+use serin_api::workload::TESTED_KINDS;
+use serin_base::object::{Object, ObjectKey};
+use serin_engine::status::details::StatusDetails;
 
 /// A readable sibling that has changed since the status of the `live` agent.
 pub(super) async fn unobserved_sibling(agent: &SwitchedAgent, live: &Object) -> Option<String> {

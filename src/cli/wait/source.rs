@@ -8,17 +8,17 @@ use super::other_files::{AwaitedSync, FileReach, SyncProgress};
 use super::revert_paths::AwaitedChange;
 use crate::cli::common::connect::repository_failure;
 use crate::cli::exit::Failure;
-use crate::git::RepositoryError;
-use crate::ids::{AgentKey, BlobId, BranchName, CommitSha, TreePath};
-use crate::object::ObjectKey;
-use crate::report::applied::SourceRecord;
-use crate::report::commit_result::CommittedChange;
-use crate::report::history::RolloutHistory;
-use crate::report::status::AgentStatus;
-use crate::report::wait::ChangeResult;
-use crate::status_branch::status_path;
-use crate::status_reader::read_file;
-use crate::text::some_of;
+use serin_base::ids::{AgentKey, BlobId, BranchName, CommitSha, TreePath};
+use serin_base::object::ObjectKey;
+use serin_base::text::some_of;
+use serin_controller::status_reader::read_file;
+use serin_git::RepositoryError;
+use serin_report::applied::SourceRecord;
+use serin_report::commit_result::CommittedChange;
+use serin_report::history::RolloutHistory;
+use serin_report::status::AgentStatus;
+use serin_report::status_branch::status_path;
+use serin_report::wait::ChangeResult;
 
 /// Where a cluster publishes the record of a source.
 pub struct RecordPlace {
@@ -87,7 +87,7 @@ impl AwaitedSource {
     }
 
     /// Adds the changes that other tools deploy. Other sources claim the paths `elsewhere`.
-    pub(super) async fn add_followed(&mut self, log: &dyn GitLog, elsewhere: &[TreePath]) -> Result<(), Failure> {
+    pub async fn add_followed(&mut self, log: &dyn GitLog, elsewhere: &[TreePath]) -> Result<(), Failure> {
         let AwaitedCommits { base: Some(base), commit, .. } = self.awaited.clone() else { return Ok(()) };
         let followed = self.manifests.followed_agents(&commit).await.map_err(repository_failure)?;
         let mut own = self.manifests.own_paths(&commit, &followed).await.map_err(repository_failure)?;

@@ -2,16 +2,16 @@
 
 use super::awaited::AwaitedCommits;
 use super::other_files::FileReach;
-use crate::api::deploy_tool::ProblemState;
-use crate::api::workload::followed_deployment;
-use crate::cluster::ClusterReader;
-use crate::ids::{BranchName, CommitSha};
-use crate::object::Object;
-use crate::reconcile::follow::synced::{SyncReader, ToolSync};
-use crate::report::wait::ChangeResult;
-use crate::rollout::status::details::StatusDetails;
+use serin_api::deploy_tool::ProblemState;
+use serin_api::workload::followed_deployment;
+use serin_base::ids::{BranchName, CommitSha};
+use serin_base::object::Object;
+use serin_cluster::ClusterReader;
+use serin_controller::reconcile::follow::synced::{SyncReader, ToolSync};
+use serin_engine::status::details::StatusDetails;
+use serin_report::wait::ChangeResult;
 
-pub(super) enum CommitArrival {
+pub enum CommitArrival {
     /// It has come with this commit, which the status lists.
     Listed(CommitSha),
     /// The live release has it.
@@ -22,19 +22,19 @@ pub(super) enum CommitArrival {
     Unknown,
 }
 
-pub(super) struct ArrivalReader<'a> {
-    pub(super) cluster: &'a dyn ClusterReader,
-    pub(super) awaited: &'a AwaitedCommits,
+pub struct ArrivalReader<'a> {
+    pub cluster: &'a dyn ClusterReader,
+    pub awaited: &'a AwaitedCommits,
     /// The branch that Serin follows, if the user may read that.
-    pub(super) branch: Option<&'a BranchName>,
-    pub(super) reach: FileReach,
+    pub branch: Option<&'a BranchName>,
+    pub reach: FileReach,
     /// Whether this wait has seen the tool without the commit.
-    pub(super) was_behind: bool,
+    pub was_behind: bool,
 }
 
 impl ArrivalReader<'_> {
     /// `earlier` is the result of the last change of `revertPaths` before the commit.
-    pub(super) async fn read(&self, agent: &Object, earlier: &ChangeResult) -> CommitArrival {
+    pub async fn read(&self, agent: &Object, earlier: &ChangeResult) -> CommitArrival {
         let awaited = self.awaited;
         let Some(release) = StatusDetails::read(agent).release else { return CommitArrival::Unknown };
         if release.find(awaited.commit.as_str()).is_some() {

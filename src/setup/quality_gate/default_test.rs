@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use crate::api::analysis::conversation::{Answer, TestTurn};
-use crate::api::analysis::responses::{MIN_CASES, PartKind, ResponsePart};
-use crate::detection::MESSAGE;
-use crate::measure::conversation::{TextDigest, traits_of};
-use crate::settings::yaml_string;
-use crate::text::counted;
+use serin_api::analysis::conversation::{Answer, TestTurn};
+use serin_api::analysis::responses::{MIN_CASES, PartKind, ResponsePart};
+use serin_base::text::counted;
+use serin_controller::settings::yaml_string;
+use serin_measure::conversation::{TextDigest, traits_of};
+use serin_measure::detection::MESSAGE;
 
 pub struct DefaultCase {
     name: &'static str,

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use crate::measure::conversation::{Judge, JudgeTask};
-use crate::object::items;
-use crate::text::{one_line, shorten, without_controls};
+use serin_base::object::items;
+use serin_base::text::{one_line, shorten, without_controls};
+use serin_measure::conversation::{Judge, JudgeTask};
 
 /// Each turn costs a call of the agent's model.
 pub(super) const MAX_TURNS: usize = 3;

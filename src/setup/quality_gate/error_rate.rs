@@ -4,8 +4,8 @@
 
 use serde_json::{Value, json};
 
-use crate::api::analysis::verdict::comparison::POD_SUFFIXES;
-use crate::ids::AgentKey;
+use serin_api::analysis::verdict::comparison::POD_SUFFIXES;
+use serin_base::ids::AgentKey;
 
 /// The ends of the names of request counters, the most specific first.
 pub const COUNTERS: [&str; 12] = [

@@ -3,10 +3,10 @@
 use std::fmt;
 use std::time::Duration;
 
-use crate::api::analysis::conversation::{DEFAULT_CONCURRENCY, MAX_CONCURRENCY};
-use crate::api::analysis::pairwise::sequential::MIN_TO_PASS;
-use crate::measure::conversation::QUALIFYING_CALLS;
-use crate::text::counted;
+use serin_api::analysis::conversation::{DEFAULT_CONCURRENCY, MAX_CONCURRENCY};
+use serin_api::analysis::pairwise::sequential::MIN_TO_PASS;
+use serin_base::text::counted;
+use serin_measure::conversation::QUALIFYING_CALLS;
 
 /// The time of an answer if `serin init` has measured none.
 const USUAL_ANSWER: Duration = Duration::from_secs(8);

@@ -5,13 +5,13 @@ use serde_json::{Value, json};
 use super::default_test::DefaultTest;
 use super::error_rate::RequestCounter;
 use super::rule_file::{RULES_KEY, RuleFile};
-use crate::api::Step;
-use crate::api::analysis::conversation::MAX_CONCURRENCY;
-use crate::decision::edit::render_object;
-use crate::detection::MESSAGE;
-use crate::ids::{AgentKey, Weight};
-use crate::object::{Kind, Object, ObjectKey};
 use crate::setup::files::PlannedFile;
+use serin_api::Step;
+use serin_api::analysis::conversation::MAX_CONCURRENCY;
+use serin_base::ids::{AgentKey, Weight};
+use serin_base::object::{Kind, Object, ObjectKey};
+use serin_manifest::decision::edit::render_object;
+use serin_measure::detection::MESSAGE;
 
 pub const QUESTIONS_KEY: &str = "questions.csv";
 

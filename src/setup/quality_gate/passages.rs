@@ -8,8 +8,8 @@ use std::sync::LazyLock;
 use regex::Regex;
 use serde_json::Value;
 
-use crate::api::analysis::conversation::http_template::strings_mut;
-use crate::text::{counted, is_prose, one_line, shorten, some_of, without_controls};
+use serin_api::analysis::conversation::http_template::strings_mut;
+use serin_base::text::{counted, is_prose, one_line, shorten, some_of, without_controls};
 
 /// A longer sentence is split, because a rule of a test has a size limit.
 const MAX_CHARACTERS: usize = 600;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use super::drafting::{MAX_TURNS, TestDrafter, list_schema, plain_text};
-use crate::measure::conversation::{QUALIFYING_CALLS, Qualifications};
+use serin_measure::conversation::{QUALIFYING_CALLS, Qualifications};
 
 /// Asked for any questions, a model writes only easy ones.
 const KINDS: [(&str, &str); 7] = [

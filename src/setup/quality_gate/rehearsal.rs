@@ -9,11 +9,11 @@ use uuid::Uuid;
 
 use super::default_test::{DEFAULT_CASES, DefaultCase, TriedCase};
 use super::questions::DraftedQuestion;
-use crate::api::analysis::conversation::{Answer, TestCase, TestTurn};
-use crate::measure::conversation::{
+use serin_api::analysis::conversation::{Answer, TestCase, TestTurn};
+use serin_base::text::{one_line, without_controls};
+use serin_measure::conversation::{
     AgentEndpoint, CASES_PER_REFUSAL, CaseLog, CaseRunner, Comparison, Judge, MISSES_IF_DOWN, TextDigest, TryKind,
 };
-use crate::text::{one_line, without_controls};
 
 /// As at the start of a rollout. The pod also serves users, so Serin tries no higher load.
 const CONCURRENCY: usize = 4;

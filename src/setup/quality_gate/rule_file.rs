@@ -8,11 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
-use crate::api::analysis::conversation::{TestCase, read_file};
-use crate::decision::edit::{edit_document, read_documents};
-use crate::ids::TreePath;
-use crate::object::{Object, items};
-use crate::text::{hex, one_line};
+use serin_api::analysis::conversation::{TestCase, read_file};
+use serin_base::ids::TreePath;
+use serin_base::object::{Object, items};
+use serin_base::text::{hex, one_line};
+use serin_manifest::decision::edit::{edit_document, read_documents};
 
 pub const RULES_KEY: &str = "rules.yaml";
 const SEEN_KEY: &str = "seen-passages.txt";

@@ -7,9 +7,9 @@ use serde_json::{Value, json};
 use super::drafting::{MAX_TURNS, TestDrafter, list_schema, literal_text, number_in, plain_text};
 use super::passages::quoted;
 use super::rule_file::{RuleCase, RuleFile};
-use crate::api::analysis::conversation::MAX_CASES;
-use crate::object::items;
-use crate::text::{counted, shorten};
+use serin_api::analysis::conversation::MAX_CASES;
+use serin_base::object::items;
+use serin_base::text::{counted, shorten};
 
 /// Asked for all rules of a long prompt at once, a model lists only the prominent ones.
 const PASSAGES_PER_CALL: usize = 20;

@@ -1,8 +1,8 @@
 //! Errors that need a cluster: a missing PromptPack, and a missing CRD.
 
 use crate::e2e::promotion::assert_never_fewer;
-use crate::support::manifests::{Manifest, pack};
-use crate::support::site::{AGENT_FILE, Site};
+use serin_test_support::manifests::{Manifest, pack};
+use serin_test_support::site::{AGENT_FILE, Site};
 
 fn config_map(namespace: &str, name: &str) -> String {
     format!("apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: {name}\n  namespace: {namespace}\n")

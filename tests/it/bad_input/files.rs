@@ -1,7 +1,7 @@
 //! Invalid input gives a clear error, does not stop anything else, and does not take too much
 //! memory.
 //!
-//! These tests use real repositories and the binary. The tests of `serin::manifest` cover single
+//! These tests use real repositories and the binary. The tests of `serin_manifest` cover single
 //! files.
 
 use std::fmt::Write as _;
@@ -11,16 +11,16 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 
-use serin::git::mirror::{Mirror, MirrorSettings};
-use serin::git::{Access, NetworkLimits, RepoAddress, Revision};
-use serin::ids::BranchName;
-use serin::manifest::{Namespaces, Rules};
-use serin::reconcile::sources::Source;
-use serin::settings::SourceOptions;
+use serin_base::ids::BranchName;
+use serin_controller::reconcile::sources::Source;
+use serin_controller::settings::SourceOptions;
+use serin_git::mirror::{Mirror, MirrorSettings};
+use serin_git::{Access, NetworkLimits, RepoAddress, Revision};
+use serin_manifest::{Namespaces, Rules};
 
-use crate::support::git_clone::{git_with_input, hermetic_git};
-use crate::support::git_server::{GitServer, Protocol};
-use crate::support::process;
+use serin_test_support::git_clone::{git_with_input, hermetic_git};
+use serin_test_support::git_server::{GitServer, Protocol};
+use serin_test_support::process;
 
 /// 300 MiB in KiB, three times what the largest of these tests needs.
 const MAX_MEMORY: u64 = 300 << 10;

@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 
 use super::program::{Output, serin_in};
-use crate::support::git_clone::{Clone, hermetic_git};
-use crate::support::process::scratch;
+use serin_test_support::git_clone::{Clone, hermetic_git};
+use serin_test_support::process::scratch;
 
 const AGENT: &str = "\
 apiVersion: omnia.altairalabs.ai/v1alpha1

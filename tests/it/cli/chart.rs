@@ -5,8 +5,8 @@ use std::fs;
 use tempfile::TempDir;
 
 use crate::cli::program::serin_in;
-use crate::support::git_clone::hermetic_git;
-use crate::support::manifests::{Manifest, pack};
+use serin_test_support::git_clone::hermetic_git;
+use serin_test_support::manifests::{Manifest, pack};
 
 const TEMPLATE: &str = "bot/templates/more.yaml";
 

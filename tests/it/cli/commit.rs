@@ -5,13 +5,13 @@ use std::os::unix::fs::symlink;
 use std::path::PathBuf;
 use std::process::Command;
 
-use serin::clock::{Clock as _, SystemClock};
+use serin_io::clock::{Clock as _, SystemClock};
 
 use crate::cli::program::{Output, in_clone, run, serin_in};
-use crate::support::git_clone::{Clone, HERMETIC, hermetic_git};
-use crate::support::manifests::Manifest;
-use crate::support::process;
-use crate::support::signing_keys::SigningKeys;
+use serin_test_support::git_clone::{Clone, HERMETIC, hermetic_git};
+use serin_test_support::manifests::Manifest;
+use serin_test_support::process;
+use serin_test_support::signing_keys::SigningKeys;
 
 const FILE: &str = "prod/assistant.yaml";
 
@@ -547,7 +547,7 @@ fn kubectl_finds_the_commands_as_a_plugin() {
 fn an_abort_restores_the_pack_that_was_deleted() {
     const PACK: &str = "prod/packs/1.0.0.yaml";
     let (team, pack) =
-        (Team::new(), format!("# The first prompt.\n{}", crate::support::manifests::pack("shop", "1.0.0")));
+        (Team::new(), format!("# The first prompt.\n{}", serin_test_support::manifests::pack("shop", "1.0.0")));
     team.clone.write(FILE, &manifest().render("shop"));
     team.clone.push_file(PACK, &pack, "add the pack");
     fs::remove_file(team.clone.path(PACK)).unwrap();

@@ -3,9 +3,9 @@
 use serde_json::{Value, json};
 
 use crate::cli::program::{Output, serin_with};
-use crate::support::control_plane::{ControlPlane, User};
-use crate::support::middleman::Middleman;
-use crate::support::process;
+use serin_test_support::control_plane::{ControlPlane, User};
+use serin_test_support::middleman::Middleman;
+use serin_test_support::process;
 
 /// Runs `serin status` with a changed kubeconfig of the administrator.
 fn status(change: impl FnOnce(&mut Value), variables: &[(&str, &str)]) -> Output {

@@ -9,7 +9,7 @@ use tempfile::TempDir;
 use super::detection::LoggedApp;
 use super::init::repository;
 use super::program::{in_clone, run};
-use crate::support::shoe_shop::ShoeShop;
+use serin_test_support::shoe_shop::ShoeShop;
 
 type Respond = fn(&[String], &str) -> (u16, String);
 

@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 use crate::cli::program::serin_in;
-use crate::support::eventually;
-use crate::support::git_clone::hermetic_git;
-use crate::support::process::write_script;
+use serin_test_support::eventually;
+use serin_test_support::git_clone::hermetic_git;
+use serin_test_support::process::write_script;
 
 /// `serin demo` in a directory. Of the environment, only `PATH` is passed on.
 fn demo(directory: &Path, args: &[&str]) -> Command {

@@ -11,7 +11,7 @@ use serde_json::json;
 
 use super::init::repository;
 use super::program::{in_clone, run};
-use crate::support::http_server::HttpServer;
+use serin_test_support::http_server::HttpServer;
 
 const PASSWORD: &str = "hunter22";
 

@@ -3,12 +3,12 @@
 use serde_json::Value;
 
 use crate::cli::program::{Output, serin, serin_with};
-use crate::support::control_plane::User;
-use crate::support::git_server::Protocol;
-use crate::support::manifests::Manifest;
-use crate::support::middleman::{Act, Middleman};
-use crate::support::process;
-use crate::support::site::{AGENT, AGENT_FILE, Site};
+use serin_test_support::control_plane::User;
+use serin_test_support::git_server::Protocol;
+use serin_test_support::manifests::Manifest;
+use serin_test_support::middleman::{Act, Middleman};
+use serin_test_support::process;
+use serin_test_support::site::{AGENT, AGENT_FILE, Site};
 
 /// Runs `serin diff` in another thread, so that the daemon of the test continues.
 async fn diff(site: &Site, user: User, more: &[&str]) -> Output {

@@ -3,9 +3,9 @@
 use serde_json::{Value, json};
 
 use crate::cli::program::{Output, serin_with};
-use crate::support::control_plane::User;
-use crate::support::manifests::{Manifest, pack};
-use crate::support::site::{AGENT_FILE, Site};
+use serin_test_support::control_plane::User;
+use serin_test_support::manifests::{Manifest, pack};
+use serin_test_support::site::{AGENT_FILE, Site};
 
 /// Runs `serin doctor` with the settings of the site's daemon, logged in as `user`.
 pub(crate) fn doctor(site: &Site, user: User, more: &[&str]) -> Output {

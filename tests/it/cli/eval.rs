@@ -13,8 +13,8 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::cli::program::{Output, in_clone, run, serin_in};
-use crate::support::git_clone::hermetic_git;
-use crate::support::http_server::HttpServer;
+use serin_test_support::git_clone::hermetic_git;
+use serin_test_support::http_server::HttpServer;
 
 /// A copy of the manifests of the scenarios with conversations.
 fn manifests() -> TempDir {

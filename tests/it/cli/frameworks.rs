@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 use super::gate::expect;
 use super::init::repository;
 use crate::cli::program::serin_in;
-use crate::support::control_plane::tool;
-use crate::support::process::{self, Running};
+use serin_test_support::control_plane::tool;
+use serin_test_support::process::{self, Running};
 
 const PAGES: [&str; 2] = ["reference/agent-protocols.md", "reference/agent-servers.md"];
 

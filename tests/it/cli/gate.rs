@@ -12,10 +12,10 @@ use tempfile::TempDir;
 
 use super::init::{DEPLOYMENT, preview_of, repository};
 use crate::cli::program::serin_in;
-use crate::support::http_server::HttpServer;
-use crate::support::metrics::Prometheus;
-use crate::support::shoe_shop::ShoeShop;
-use crate::support::until;
+use serin_test_support::http_server::HttpServer;
+use serin_test_support::metrics::Prometheus;
+use serin_test_support::shoe_shop::ShoeShop;
+use serin_test_support::until;
 
 /// Runs a command whose arguments have no spaces, and checks its exit code and its output.
 #[track_caller]
@@ -293,8 +293,8 @@ async fn the_error_rate_counts_only_the_chats_of_one_version() {
         expect(&directory, &format!("init -n {namespace} --prometheus={}", prometheus.url()), 0, &[name]);
         let text = fs::read_to_string(directory.path().join("deploy/assistant-errors.yaml")).unwrap();
         let text = text.replace("{{args.agent}}", "assistant").replace("{{args.namespace}}", namespace);
-        let template = serin::object::Object::from_value(serde_saphyr::from_str(&text).unwrap()).unwrap();
-        let query = serin::api::analysis::RolloutAnalysis::read(&template).unwrap().metrics[0].query.describe();
+        let template = serin_base::object::Object::from_value(serde_saphyr::from_str(&text).unwrap()).unwrap();
+        let query = serin_api::analysis::RolloutAnalysis::read(&template).unwrap().metrics[0].query.describe();
         let query = query.replace("$__range", "1m");
         assert!(prometheus.returns_data(&format!("{query} == 0.5")).await, "{query}");
         assert!(prometheus.returns_data(&format!("{} == 0", query.replace("-canary", ""))).await, "{query}");

@@ -6,7 +6,7 @@ use std::process::Command;
 use tempfile::TempDir;
 
 use crate::cli::program::{Output, serin_in};
-use crate::support::git_clone::hermetic_git;
+use serin_test_support::git_clone::hermetic_git;
 
 pub(super) const DEPLOYMENT: &str = include_str!("../../../src/cli/init/deployment.yaml");
 

@@ -4,9 +4,9 @@ use std::path::Path;
 use std::process::Command;
 
 use crate::cli::program::{Output, serin_in, serin_with};
-use crate::support::git_clone::{Clone, hermetic_git};
-use crate::support::manifests::without_preset;
-use crate::support::process::scratch;
+use serin_test_support::git_clone::{Clone, hermetic_git};
+use serin_test_support::manifests::without_preset;
+use serin_test_support::process::scratch;
 
 /// Pushes the example, with these replacements in all files.
 pub(crate) fn copy_example(clone: &Clone, replacements: &[(&str, &str)]) {

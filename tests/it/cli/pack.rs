@@ -8,9 +8,9 @@ use std::process::Command;
 use serde_json::json;
 
 use crate::cli::program::{Output, in_clone, run, serin_in};
-use crate::support::git_clone::{Clone, hermetic_git};
-use crate::support::manifests::without_preset;
-use crate::support::process;
+use serin_test_support::git_clone::{Clone, hermetic_git};
+use serin_test_support::manifests::without_preset;
+use serin_test_support::process;
 
 const PACK: &str = "prod/support-pack-1.0.0.yaml";
 const AGENT: &str = "prod/agent.yaml";

@@ -6,12 +6,12 @@ use std::process::Command;
 use serde_json::Value;
 
 use crate::cli::program::{Output, in_clone, run, serin_in};
-use crate::support::control_plane::User;
-use crate::support::git_clone::{Clone, git_with_input, hermetic_git};
-use crate::support::manifests::{Manifest, config_map, without_preset};
-use crate::support::process::{self, Running};
-use crate::support::site::{AGENT, AGENT_FILE, Site};
-use crate::support::until;
+use serin_test_support::control_plane::User;
+use serin_test_support::git_clone::{Clone, git_with_input, hermetic_git};
+use serin_test_support::manifests::{Manifest, config_map, without_preset};
+use serin_test_support::process::{self, Running};
+use serin_test_support::site::{AGENT, AGENT_FILE, Site};
+use serin_test_support::until;
 
 /// A clone of a repository with the example of the quickstart.
 fn quickstart() -> Clone {

@@ -4,7 +4,7 @@ use std::io::{BufReader, Read as _, Write as _};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use crate::support::git_clone::HERMETIC;
+use serin_test_support::git_clone::HERMETIC;
 
 pub(crate) struct Output {
     pub(crate) code: i32,

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::gate::expect;
 use super::init::repository;
 use super::program::serin_in;
-use crate::support::http_server::HttpServer;
+use serin_test_support::http_server::HttpServer;
 
 fn serve(events: &[Value]) -> HttpServer {
     let body = Vec::from_iter(events.iter().map(|event| format!("data: {event}\n\n"))).concat();

@@ -13,8 +13,8 @@ use tempfile::TempDir;
 use super::gate::expect;
 use super::init::{DEPLOYMENT, repository};
 use super::program::on_terminal;
-use crate::support::http_server::HttpServer;
-use crate::support::shoe_shop::KNOWN_WINNERS;
+use serin_test_support::http_server::HttpServer;
+use serin_test_support::shoe_shop::KNOWN_WINNERS;
 
 const PROMPT: &str =
     "You sell shoes.\n- Always say hotline.\n- Always say refund.\n- Always say goodbye.\n- Always say cancel.\n";

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::support::git_clone::{Clone, hermetic_git};
-use crate::support::manifests::Manifest;
-use crate::support::process::{Running, free_port, scratch, wait_for_port};
-use crate::support::signing_keys::SigningKeys;
-use crate::support::until;
+use serin_test_support::git_clone::{Clone, hermetic_git};
+use serin_test_support::manifests::Manifest;
+use serin_test_support::process::{Running, free_port, scratch, wait_for_port};
+use serin_test_support::signing_keys::SigningKeys;
+use serin_test_support::until;
 
 const SERIN: &str = env!("CARGO_BIN_EXE_serin");
 
@@ -61,7 +61,7 @@ async fn a_daemon_ends_within_ten_seconds_although_the_git_server_does_not_answe
     daemon.signal("TERM");
     while !daemon.has_ended() {
         assert!(stopped.elapsed() < Duration::from_secs(10), "{}", daemon.last_words());
-        tokio::time::sleep(crate::support::POLL_INTERVAL).await;
+        tokio::time::sleep(serin_test_support::POLL_INTERVAL).await;
     }
     assert_eq!(daemon.exit_status().unwrap().code(), Some(0), "{}", daemon.last_words());
     drop(connection);

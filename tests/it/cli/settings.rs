@@ -111,7 +111,7 @@ users: [{name: nobody, user: {}}]
 
 #[test]
 fn mistakes_in_a_git_host_or_a_recipient_have_their_line() {
-    let file = crate::support::process::scratch("settings").join("serin.yaml");
+    let file = serin_test_support::process::scratch("settings").join("serin.yaml");
     let chat = "name: a, type: slack, urlEnv: URL";
     for (text, expected) in [
         ("  host: {type: githab}".to_owned(), "did you mean `github`?"),

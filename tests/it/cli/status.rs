@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use serde_json::{Value, json};
-use serin::cluster::Cluster;
-use serin::cluster::api_server::{ApiServer, ApiServerOptions, Connection};
-use serin::object::{Apply, Expect, FieldManager, Object, Part};
+use serin_base::object::{Apply, Expect, FieldManager, Object, Part};
+use serin_cluster::Cluster;
+use serin_cluster::api_server::{ApiServer, ApiServerOptions, Connection};
 
 use crate::cli::program::serin;
-use crate::support::control_plane::{ControlPlane, User};
-use crate::support::manifests::Manifest;
-use crate::support::site::Site;
-use crate::support::until;
+use serin_test_support::control_plane::{ControlPlane, User};
+use serin_test_support::manifests::Manifest;
+use serin_test_support::site::Site;
+use serin_test_support::until;
 
 async fn apply(cluster: &ApiServer, object: Value, expect: Expect, part: Part) -> Arc<Object> {
     let object = Object::from_value(object).expect("an object");

@@ -5,11 +5,11 @@ use std::path::Path;
 use serde_json::Value;
 
 use crate::cli::program::{Output, serin};
-use crate::support::control_plane::User;
-use crate::support::git_clone::hermetic_git;
-use crate::support::manifests::Manifest;
-use crate::support::process::{self, Running};
-use crate::support::site::{AGENT, Site};
+use serin_test_support::control_plane::User;
+use serin_test_support::git_clone::hermetic_git;
+use serin_test_support::manifests::Manifest;
+use serin_test_support::process::{self, Running};
+use serin_test_support::site::{AGENT, Site};
 
 async fn status(args: Vec<String>) -> Output {
     let run = move || serin(&args.iter().map(String::as_str).collect::<Vec<_>>());

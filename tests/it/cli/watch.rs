@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
-use crate::support::control_plane::User;
-use crate::support::manifests::Manifest;
-use crate::support::process::{self, Running};
-use crate::support::site::{AGENT, Site};
+use serin_test_support::control_plane::User;
+use serin_test_support::manifests::Manifest;
+use serin_test_support::process::{self, Running};
+use serin_test_support::site::{AGENT, Site};
 
 /// Clears a terminal.
 const CLEAR: &str = "\u{1b}[H\u{1b}[2J";

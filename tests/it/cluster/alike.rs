@@ -9,15 +9,15 @@ use jiff::Timestamp;
 use kube::api::{Patch, PatchParams};
 use kube::core::Request;
 use serde_json::{Map, Value, json};
-use serin::apply::{Difference, add_hash, difference};
-use serin::clock::SimulatedClock;
-use serin::cluster::api_server::{ApiServer, ApiServerOptions};
-use serin::cluster::simulated::SimulatedCluster;
-use serin::cluster::{Cluster, ClusterError, ClusterReader as _};
-use serin::object::{Apply, Expect, FieldManager, Kind, Object, ObjectKey, Part};
+use serin_base::object::{Apply, Expect, FieldManager, Kind, Object, ObjectKey, Part};
+use serin_cluster::api_server::{ApiServer, ApiServerOptions};
+use serin_cluster::simulated::SimulatedCluster;
+use serin_cluster::{Cluster, ClusterError, ClusterReader as _};
+use serin_io::clock::SimulatedClock;
+use serin_manifest::apply::{Difference, add_hash, difference};
 
-use crate::support::control_plane::{ControlPlane, User};
-use crate::support::random::SeededRandom;
+use serin_test_support::control_plane::{ControlPlane, User};
+use serin_test_support::random::SeededRandom;
 
 const SEEDS: u64 = 6;
 const WRITES: u64 = 25;

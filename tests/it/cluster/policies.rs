@@ -5,15 +5,15 @@ use std::sync::Arc;
 
 use kube::api::{Patch, PatchParams, PostParams};
 use serde_json::{Value, json};
-use serin::cluster::simulated::with_defaults;
-use serin::ids::TreePath;
-use serin::object::Object;
-use serin::policy::{Policies, PolicyFile, Request, Verdict};
+use serin_base::ids::TreePath;
+use serin_base::object::Object;
+use serin_cluster::policy::{Policies, PolicyFile, Request, Verdict};
+use serin_cluster::simulated::with_defaults;
 
-use crate::support::control_plane::{ControlPlane, User};
-use crate::support::manifests::Manifest;
-use crate::support::site::Site;
-use crate::support::until;
+use serin_test_support::control_plane::{ControlPlane, User};
+use serin_test_support::manifests::Manifest;
+use serin_test_support::site::Site;
+use serin_test_support::until;
 
 const ROOT: &str = "/apis/admissionregistration.k8s.io/v1";
 

@@ -8,16 +8,16 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use serde_json::{Value, json};
-use serin::cluster::api_server::{
+use serin_base::ids::Uid;
+use serin_base::object::{Apply, EventRecord, EventType, Expect, FieldManager, Kind, Object, ObjectKey, Part};
+use serin_cluster::api_server::{
     ApiServer, ApiServerOptions, Connection, RequestObserver, RequestOutcome, WatchState, WatchedKind,
 };
-use serin::cluster::{Cluster, ClusterError, ClusterReader as _};
-use serin::ids::Uid;
-use serin::manifest::Namespaces;
-use serin::object::{Apply, EventRecord, EventType, Expect, FieldManager, Kind, Object, ObjectKey, Part};
+use serin_cluster::{Cluster, ClusterError, ClusterReader as _};
+use serin_manifest::Namespaces;
 
-use crate::support::control_plane::{ControlPlane, User};
-use crate::support::{eventually, until};
+use serin_test_support::control_plane::{ControlPlane, User};
+use serin_test_support::{eventually, until};
 
 /// A kind that no other test installs.
 fn gadget() -> Kind {
@@ -328,7 +328,7 @@ async fn free_names_are_known_from_a_few_reads_and_one_list() {
     };
     assert!(since("get") <= 12, "{} reads", since("get"));
     assert!((1..=3).contains(&since("list")), "{} lists", since("list"));
-    let lists = crate::support::eventually("the list is in the audit log", || async {
+    let lists = serin_test_support::eventually("the list is in the audit log", || async {
         let lists = plane.audit_since(mark).into_iter().filter(|it| it.verb() == "list" && it.namespace() == namespace);
         Some(Vec::from_iter(lists)).filter(|lists| !lists.is_empty())
     })

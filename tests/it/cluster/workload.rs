@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use kube::api::{Patch, PatchParams, PostParams};
 use serde_json::{Value, json};
-use serin::ids::Digest;
-use serin::object::{Kind, Object};
-use serin::workload::{AgentSide, Inputs, ResolvedProvider, WorkloadSettings, render};
+use serin_base::ids::Digest;
+use serin_base::object::{Kind, Object};
+use serin_workload::{AgentSide, Inputs, ResolvedProvider, WorkloadSettings, render};
 
 use crate::crds::required::{assert_within, plane};
-use crate::support::control_plane::{ControlPlane, User};
+use serin_test_support::control_plane::{ControlPlane, User};
 
 fn path(kind: &Kind, namespace: &str) -> String {
     let group = match kind.group.as_ref() {

@@ -9,8 +9,8 @@ use super::support::installation::Installation;
 use super::support::outside::{BROKEN_MODEL, assert_none_failed, read_answer};
 use super::support::{cluster, with_one_case};
 use crate::cli::program::serin_in;
-use crate::support::helm::{create_with_worker, rename_source};
-use crate::support::site::AGENT;
+use serin_test_support::helm::{create_with_worker, rename_source};
+use serin_test_support::site::AGENT;
 
 const VALUES: &str = "assistant/values.yaml";
 const MANIFESTS: &str = "serin/serin-agent.yaml";

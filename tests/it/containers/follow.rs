@@ -8,7 +8,7 @@ use super::support::installation::Installation;
 use super::support::outside::{assert_none_failed, read_answer};
 use super::support::{cluster, with_one_case};
 use crate::cli::program::serin_in;
-use crate::support::site::AGENT;
+use serin_test_support::site::AGENT;
 
 const VALUES: &str = "assistant/values.yaml";
 

@@ -7,7 +7,7 @@ use serde_json::json;
 use super::support::installation::Installation;
 use super::support::{cluster, prometheus};
 use crate::cli::program::serin_in;
-use crate::support::site::AGENT;
+use serin_test_support::site::AGENT;
 
 const VALUES: &str = "assistant/values.yaml";
 

@@ -9,8 +9,8 @@ use super::support::cluster::{self, TOOLS_IMAGE};
 use super::support::installation::Installation;
 use super::support::traefik::Traefik;
 use crate::e2e::cohorts::{HEADERS, Users, next_pause};
-use crate::support::manifests::{Manifest, pack};
-use crate::support::site::{AGENT, AGENT_FILE};
+use serin_test_support::manifests::{Manifest, pack};
+use serin_test_support::site::{AGENT, AGENT_FILE};
 
 /// The time between two of the steady requests.
 const PAUSE: Duration = Duration::from_millis(50);

@@ -5,7 +5,7 @@ use std::fs;
 use super::support::cluster;
 use super::support::installation::Installation;
 use super::support::outside::GIT_PORT;
-use crate::support::reader::Reader;
+use serin_test_support::reader::Reader;
 
 #[tokio::test]
 #[ignore = "needs a node"]

@@ -11,7 +11,7 @@ use super::support::cluster;
 use super::support::installation::Installation;
 use super::support::outside::{Traffic, assert_none_failed, read_answer};
 use crate::cli::program::{in_clone, serin_in};
-use crate::support::site::AGENT;
+use serin_test_support::site::AGENT;
 
 const VALUES: &str = "assistant/values.yaml";
 const TEMPLATE: &str = "assistant/templates/deployment.yaml";

@@ -8,9 +8,9 @@ use serde_json::json;
 
 use super::support::cluster::TOOLS_IMAGE;
 use super::support::installation::Installation;
-use crate::support::control_plane::tool;
-use crate::support::process::{self, Running};
-use crate::support::site::AGENT;
+use serin_test_support::control_plane::tool;
+use serin_test_support::process::{self, Running};
+use serin_test_support::site::AGENT;
 
 const EXAMPLE: &str = include_str!("../../../examples/analysis/live-scores-mlflow.yaml");
 const RECORDED: &str = include_str!("../../fixtures/stores/mlflow.json");

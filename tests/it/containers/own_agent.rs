@@ -10,7 +10,7 @@ use super::support::installation::Installation;
 use super::support::outside::{BROKEN_MODEL, CHAT, Exchange, Question, Traffic, assert_none_failed, read_answer};
 use super::support::prometheus;
 use crate::cli::program::serin_in;
-use crate::support::site::{AGENT, AGENT_FILE, CANDIDATE};
+use serin_test_support::site::{AGENT, AGENT_FILE, CANDIDATE};
 
 /// The steps that test conversations.
 const CONVERSATIONS: &str = "      - setWeight: 0\n      - analysis:\n          templateName: assistant-smoke\n";
@@ -383,5 +383,5 @@ fn answer(exchange: &Exchange) -> Option<Question> {
 
 /// A manifest without the annotation of `serin resume`.
 fn without_resume(manifest: &str) -> Vec<&str> {
-    manifest.lines().filter(|line| !line.contains(serin::api::names::RESUME_ANNOTATION)).collect()
+    manifest.lines().filter(|line| !line.contains(serin_api::names::RESUME_ANNOTATION)).collect()
 }

@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 use super::support::cluster::TOOLS_IMAGE;
 use super::support::installation::Installation;
 use super::support::outside::{CHAT, Exchange};
-use crate::support::manifests::pack;
-use crate::support::site::AGENT_FILE;
+use serin_test_support::manifests::pack;
+use serin_test_support::site::AGENT_FILE;
 
 const MANIFESTS: &str = r#"apiVersion: omnia.altairalabs.ai/v1alpha1
 kind: AgentRuntime

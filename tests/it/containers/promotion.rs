@@ -6,12 +6,12 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use k8s_openapi::api::apps::v1::Deployment;
 use kube::runtime::{WatchStreamExt as _, watcher};
 use serde_json::{Value, json};
-use serin::api::names::VERSION_ANNOTATION;
+use serin_api::names::VERSION_ANNOTATION;
 
 use super::support::faulty::{Agent, Fault};
 use super::support::installation::Installation;
 use super::support::outside::assert_none_failed;
-use crate::support::site::{AGENT, CANDIDATE};
+use serin_test_support::site::{AGENT, CANDIDATE};
 
 #[tokio::test]
 #[ignore = "needs a node"]

@@ -10,7 +10,7 @@ use super::support::installation::Installation;
 use super::support::outside::assert_none_failed;
 use super::support::with_one_case;
 use crate::cli::program::serin_in;
-use crate::support::process::{self, Running};
+use serin_test_support::process::{self, Running};
 
 fn app(prompt: &str) -> String {
     let mut spec = pod_spec(json!({

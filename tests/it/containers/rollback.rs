@@ -9,7 +9,7 @@ use super::support::cluster::pod_spec;
 use super::support::faulty::{Agent, Fault};
 use super::support::installation::Installation;
 use super::support::outside::{Exchange, Traffic, assert_none_failed};
-use crate::support::site::CANDIDATE;
+use serin_test_support::site::CANDIDATE;
 
 /// This long after the decision, no new connection reaches the candidate.
 const PROMISED_SECONDS: f64 = 3.0;

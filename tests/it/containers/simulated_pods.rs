@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
-use serin::clock::SimulatedClock;
-use serin::cluster::ClusterReader as _;
-use serin::cluster::simulated::SimulatedCluster;
-use serin::object::{Kind, Object, ObjectKey};
+use serin_base::object::{Kind, Object, ObjectKey};
+use serin_cluster::ClusterReader as _;
+use serin_cluster::simulated::SimulatedCluster;
+use serin_io::clock::SimulatedClock;
 
 use super::support::cluster::{Namespace, pod_spec};
 use super::support::faulty::Fault;

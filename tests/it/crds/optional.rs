@@ -5,13 +5,13 @@
 use futures::{StreamExt as _, stream};
 use kube::api::PostParams;
 use serde_json::{Value, json};
-use serin::api::crds;
+use serin_api::crds;
 
 use crate::crds::required::assert_within;
-use crate::support::control_plane::{ControlPlane, User};
-use crate::support::foreign_crds::published;
-use crate::support::manifests::Manifest;
-use crate::support::site::{AGENT, AGENT_FILE, Site};
+use serin_test_support::control_plane::{ControlPlane, User};
+use serin_test_support::foreign_crds::published;
+use serin_test_support::manifests::Manifest;
+use serin_test_support::site::{AGENT, AGENT_FILE, Site};
 
 /// A CRD in the shared control plane.
 struct Installed {

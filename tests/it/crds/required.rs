@@ -2,12 +2,12 @@
 
 use kube::api::{GetParams, PostParams};
 use serde_json::{Value, json};
-use serin::api::{crds, duration};
-use serin::rollout::RolloutState;
+use serin_api::{crds, duration};
+use serin_engine::RolloutState;
 use tokio::sync::OnceCell;
 
 use crate::cli::program::serin;
-use crate::support::control_plane::{ControlPlane, User};
+use serin_test_support::control_plane::{ControlPlane, User};
 
 /// The response to a dry run.
 enum Answer {

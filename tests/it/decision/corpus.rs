@@ -9,10 +9,10 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 use serde_saphyr::options;
-use serin::decision::edit::find_object;
-use serin::decision::{Decision, Outcome, Planned, RollbackReason, plan, steps_and_routing};
-use serin::ids::{AgentKey, RolloutId, TreePath};
-use serin::object::{Object, ObjectKey};
+use serin_base::ids::{AgentKey, RolloutId, TreePath};
+use serin_base::object::{Object, ObjectKey};
+use serin_manifest::decision::edit::find_object;
+use serin_manifest::decision::{Decision, Outcome, Planned, RollbackReason, plan, steps_and_routing};
 use similar::{ChangeTag, TextDiff};
 
 const DEFAULT_NAMESPACE: &str = "production";

@@ -4,9 +4,9 @@ use std::io::Write as _;
 use std::process::{Command, Stdio};
 
 use serde_json::json;
-use serin::decision::{Decision, Outcome, RollbackReason, commit_message};
-use serin::ids::{AgentKey, ClusterName, RolloutId};
-use serin::status_branch;
+use serin_base::ids::{AgentKey, ClusterName, RolloutId};
+use serin_manifest::decision::{Decision, Outcome, RollbackReason, commit_message};
+use serin_report::status_branch;
 
 fn decision(title: &str, step_log: &[&str]) -> Decision {
     Decision {

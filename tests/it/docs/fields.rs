@@ -6,7 +6,7 @@ use regex::Regex;
 use serde_json::Value;
 
 use super::{Resource, check_or_update, resources, resources_after};
-use crate::support::foreign_crds::published;
+use serin_test_support::foreign_crds::published;
 
 const INTRODUCTION: &str = "\
 <!-- Generated from deploy/helm/serin/files/crds. To update it: UPDATE_SCHEMA=1 cargo test --test it docs -->

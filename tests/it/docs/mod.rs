@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 
 use regex::Regex;
 use serde_json::Value;
-use serin::api::crds;
+use serin_api::crds;
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 

@@ -7,9 +7,9 @@ use std::path::Path;
 use std::process::Command;
 
 use serde_json::{Map, Value, json};
-use serin::api::duration::PATTERN;
-use serin::api::names::{DRAIN_TIMEOUT_ANNOTATION, PROGRESS_DEADLINE_ANNOTATION};
-use serin::object::SERVER_METADATA;
+use serin_api::duration::PATTERN;
+use serin_api::names::{DRAIN_TIMEOUT_ANNOTATION, PROGRESS_DEADLINE_ANNOTATION};
+use serin_base::object::SERVER_METADATA;
 
 use super::{ROOT, Resource, check_or_update, files, find_all, page, resources};
 

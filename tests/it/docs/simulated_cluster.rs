@@ -1,6 +1,6 @@
 //! The commands of `examples/quickstart/README.md` for a simulated cluster.
 
-use crate::support::reader::Reader;
+use serin_test_support::reader::Reader;
 
 #[test]
 fn the_guide_promotes_one_change_and_reverts_another_with_the_output_that_it_shows() {

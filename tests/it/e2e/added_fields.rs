@@ -3,11 +3,11 @@
 use serde_json::{Value, json};
 
 use crate::cli::program::serin;
-use crate::support::control_plane::{ControlPlane, User};
-use crate::support::foreign_crds::published;
-use crate::support::git_server::Protocol;
-use crate::support::manifests::Manifest;
-use crate::support::site::{AGENT, AGENT_FILE, Site};
+use serin_test_support::control_plane::{ControlPlane, User};
+use serin_test_support::foreign_crds::published;
+use serin_test_support::git_server::Protocol;
+use serin_test_support::manifests::Manifest;
+use serin_test_support::site::{AGENT, AGENT_FILE, Site};
 
 /// Omnia's CRD of AgentRuntimes from the directory in `SERIN_TEST_CRDS`, or else Serin's with the
 /// same limits.
@@ -15,7 +15,7 @@ fn crd_of_omnia() -> Value {
     if let Some(text) = published("omnia.altairalabs.ai_agentruntimes.yaml") {
         return serde_saphyr::from_str(&text).unwrap();
     }
-    let (_, text) = serin::api::crds::all().into_iter().find(|(name, _)| *name == "agentruntimes.yaml").unwrap();
+    let (_, text) = serin_api::crds::all().into_iter().find(|(name, _)| *name == "agentruntimes.yaml").unwrap();
     let mut crd: Value = serde_saphyr::from_str(text).unwrap();
     let spec = &mut crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"];
     // Otherwise the API server drops an unknown field below `spec`, and does not refuse it.
@@ -103,7 +103,7 @@ async fn a_standalone_agent_runs_from_git(site: &Site) {
 
 /// A CRD of Serin without some fields, as 0.1.0 has it.
 fn earlier_crd(file: &str, parent: &str, fields: &[&str]) -> Value {
-    let (_, text) = serin::api::crds::all().into_iter().find(|(name, _)| *name == file).unwrap();
+    let (_, text) = serin_api::crds::all().into_iter().find(|(name, _)| *name == file).unwrap();
     let mut crd: Value = serde_saphyr::from_str(text).unwrap();
     let schema = format!("/spec/versions/0/schema/openAPIV3Schema/properties/{parent}/properties");
     let properties = crd.pointer_mut(&schema).unwrap().as_object_mut().unwrap();

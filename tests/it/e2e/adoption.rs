@@ -7,9 +7,9 @@ use std::process::Command;
 use serde_json::{Value, json};
 
 use crate::cli::program::{Output, serin_in};
-use crate::support::control_plane::{User, assets, tool};
-use crate::support::helm::{create_with_worker, rename_source};
-use crate::support::site::{AGENT, Site};
+use serin_test_support::control_plane::{User, assets, tool};
+use serin_test_support::helm::{create_with_worker, rename_source};
+use serin_test_support::site::{AGENT, Site};
 
 const OBJECTS: [(&str, &str, &str); 5] = [
     ("deployments", "Deployment", AGENT),
@@ -24,40 +24,38 @@ const VALUES: &str =
 const ONLY_LIVE: &str =
     "--set nodeSelector.pool=gpu,service.type=NodePort,livenessProbe.httpGet=null,livenessProbe.tcpSocket.port=80";
 
-impl Site {
-    /// Runs Helm or kubectl in the clone.
-    fn as_admin(&self, program: &Path, arguments: &str) -> String {
-        let mut command = Command::new(program);
-        command
-            .current_dir(self.clone.directory())
-            .env("KUBECONFIG", self.plane.kubeconfig(User::Admin))
-            .env("HOME", &self.directory);
-        let output = command.args(arguments.split_whitespace()).args(["-n", &self.namespace]).output().unwrap();
-        assert!(output.status.success(), "{arguments}: {}", String::from_utf8_lossy(&output.stderr));
-        String::from_utf8(output.stdout).unwrap()
-    }
+/// Runs Helm or kubectl in the clone.
+fn as_admin(site: &Site, program: &Path, arguments: &str) -> String {
+    let mut command = Command::new(program);
+    command
+        .current_dir(site.clone.directory())
+        .env("KUBECONFIG", site.plane.kubeconfig(User::Admin))
+        .env("HOME", &site.directory);
+    let output = command.args(arguments.split_whitespace()).args(["-n", &site.namespace]).output().unwrap();
+    assert!(output.status.success(), "{arguments}: {}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).unwrap()
+}
 
-    fn with_init_values(&self, arguments: &[&str]) -> Output {
-        let kubeconfig = format!("--kubeconfig={}", self.plane.kubeconfig(User::Admin).display());
-        let flags = [".", "--config=.serin-values.yaml", &kubeconfig];
-        serin_in(self.clone.directory(), &[arguments, &flags].concat())
-    }
+fn with_init_values(site: &Site, arguments: &[&str]) -> Output {
+    let kubeconfig = format!("--kubeconfig={}", site.plane.kubeconfig(User::Admin).display());
+    let flags = [".", "--config=.serin-values.yaml", &kubeconfig];
+    serin_in(site.clone.directory(), &[arguments, &flags].concat())
+}
 
-    /// The lines of each object, without the fields that only the server or its controllers set.
-    async fn live_lines(&self) -> Vec<String> {
-        let mut all = Vec::new();
-        for (plural, _, name) in OBJECTS {
-            let mut object = self.get(plural, name).await.unwrap();
-            object["status"] = Value::Null;
-            object["metadata"]
-                .as_object_mut()
-                .unwrap()
-                .retain(|name, _| ["labels", "annotations"].contains(&name.as_str()));
-            object["metadata"]["annotations"]["kubectl.kubernetes.io/last-applied-configuration"] = Value::Null;
-            all.push(serde_saphyr::to_string(&object).unwrap());
-        }
-        all
+/// The lines of each object, without the fields that only the server or its controllers set.
+async fn live_lines(site: &Site) -> Vec<String> {
+    let mut all = Vec::new();
+    for (plural, _, name) in OBJECTS {
+        let mut object = site.get(plural, name).await.unwrap();
+        object["status"] = Value::Null;
+        object["metadata"]
+            .as_object_mut()
+            .unwrap()
+            .retain(|name, _| ["labels", "annotations"].contains(&name.as_str()));
+        object["metadata"]["annotations"]["kubectl.kubernetes.io/last-applied-configuration"] = Value::Null;
+        all.push(serde_saphyr::to_string(&object).unwrap());
     }
+    all
 }
 
 /// How often each line is added or removed. Leaves out values that nobody can know before.
@@ -91,7 +89,7 @@ async fn adopt_and_leave(deploy: impl Fn(&Site, &str)) {
     rename_source(&site.clone, &site.namespace);
     site.clone.push_file("prod.yaml", VALUES, "roll out with Serin");
     deploy(&site, "");
-    let shown = site.with_init_values(&["diff"]).stdout;
+    let shown = with_init_values(&site, &["diff"]).stdout;
     assert!(shown.lines().last().unwrap().contains("git matches what runs"), "{shown}");
 
     deploy(&site, ONLY_LIVE);
@@ -102,9 +100,9 @@ async fn adopt_and_leave(deploy: impl Fn(&Site, &str)) {
         "delete secret -l owner=helm",
         "annotate deploy assistant serin.dev/handed-over=true",
     ] {
-        site.as_admin(&kubectl, change);
+        as_admin(&site, &kubectl, change);
     }
-    let (before, output) = (site.live_lines().await, site.with_init_values(&["diff", "-o=json"]));
+    let (before, output) = (live_lines(&site).await, with_init_values(&site, &["diff", "-o=json"]));
     let diff: Value = serde_json::from_str(&output.stdout).expect(&output.stderr);
     assert!(
         output.stdout.contains("without a test: ") && output.stdout.contains("spec.template.spec.nodeSelector"),
@@ -121,7 +119,7 @@ async fn adopt_and_leave(deploy: impl Fn(&Site, &str)) {
         site.list("agentrollouts").await.iter().any(|it| it["status"]["stable"].is_object())
     })
     .await;
-    for (((_, kind, name), before), after) in OBJECTS.iter().zip(&before).zip(site.live_lines().await) {
+    for (((_, kind, name), before), after) in OBJECTS.iter().zip(&before).zip(live_lines(&site).await) {
         let is_it = |it: &&Value| {
             it["object"]
                 .as_str()
@@ -138,14 +136,14 @@ async fn adopt_and_leave(deploy: impl Fn(&Site, &str)) {
         assert_eq!(net_changes(lines('+'), lines('-')), net_changes(after.lines(), before.lines()), "{kind} {name}");
     }
 
-    assert!(site.with_init_values(&["leave"]).stderr.contains("still belongs to the agent"));
+    assert!(with_init_values(&site, &["leave"]).stderr.contains("still belongs to the agent"));
     site.clone.git(&["rm", "-r", "serin"]);
     site.push_file("prod.yaml", VALUES, "remove the agent");
     site.until("the agent is gone", || async { site.list("agentruntimes").await.is_empty() }).await;
-    assert!(site.with_init_values(&["leave"]).stderr.contains("still follows the source"));
+    assert!(with_init_values(&site, &["leave"]).stderr.contains("still follows the source"));
     site.terminate().await;
     for count in ["released 5 objects", "released 0 objects"] {
-        let output = site.with_init_values(&["leave"]);
+        let output = with_init_values(&site, &["leave"]);
         assert!(output.code == 0 && output.stdout.contains(count), "{}{}", output.stdout, output.stderr);
     }
     // With an autoscaler, the chart has no `replicas`.
@@ -154,12 +152,12 @@ async fn adopt_and_leave(deploy: impl Fn(&Site, &str)) {
     site.clone.write("assistant/Chart.yaml", "{apiVersion: v2, name: assistant, version: 2.0.0, appVersion: next}");
     deploy(&site, "");
     assert!(
-        site.live_lines().await[..2].iter().all(|text| text.contains("nginx:next") && !text.contains("prompt-serin"))
+        live_lines(&site).await[..2].iter().all(|text| text.contains("nginx:next") && !text.contains("prompt-serin"))
     );
 }
 
 fn upgrade(site: &Site, helm: &Path, flags: &str) {
-    site.as_admin(helm, &format!("upgrade --install assistant ./assistant -f prod.yaml {flags}"));
+    as_admin(site, helm, &format!("upgrade --install assistant ./assistant -f prod.yaml {flags}"));
 }
 
 #[tokio::test]
@@ -180,8 +178,8 @@ async fn diff_foretells_the_adoption_from_kubectl_and_kubectl_works_again_afterw
     adopt_and_leave(|site, flags| {
         let file = site.directory.join("rendered.yaml");
         let template = format!("template assistant ./assistant -f prod.yaml --skip-tests {flags}");
-        std::fs::write(&file, site.as_admin(&assets().join("helm"), &template)).unwrap();
-        site.as_admin(&tool("kubectl"), &format!("apply -f {}", file.display()));
+        std::fs::write(&file, as_admin(site, &assets().join("helm"), &template)).unwrap();
+        as_admin(site, &tool("kubectl"), &format!("apply -f {}", file.display()));
     })
     .await;
 }

@@ -5,9 +5,9 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use crate::support::manifests::Manifest;
-use crate::support::metrics::{Prometheus, Scores};
-use crate::support::site::Site;
+use serin_test_support::manifests::Manifest;
+use serin_test_support::metrics::{Prometheus, Scores};
+use serin_test_support::site::Site;
 
 const ERROR_RATE: &str = "analysis: { templateName: error-rate, args: [{ name: window, value: 2s }] }";
 const ANSWER_QUALITY: &str = "analysis: { templateName: answer-quality }";

@@ -3,9 +3,9 @@
 use serde_json::json;
 
 use crate::e2e::promotion::{assert_never_fewer, assert_passes_through};
-use crate::support::kubelet::Behaviour;
-use crate::support::manifests::{Manifest, pack};
-use crate::support::site::{AGENT, Site};
+use serin_test_support::kubelet::Behaviour;
+use serin_test_support::manifests::{Manifest, pack};
+use serin_test_support::site::{AGENT, Site};
 
 /// A site with packs in git, and an agent that was applied with kubectl.
 async fn site_with(manifest: &Manifest) -> Site {

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
-use crate::support::mesh::client::{Answer, MeshClient};
-use crate::support::objects::Objects;
+use serin_test_support::mesh::client::{Answer, MeshClient};
+use serin_test_support::objects::Objects;
 
 /// The part of a rollout that asks for cohorts and a preview, below `trafficRouting`.
 pub(crate) const HEADERS: &str = "

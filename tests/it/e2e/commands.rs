@@ -1,10 +1,10 @@
 //! A rollout that a person controls with `serin retry`, `resume`, `promote` and `abort`.
 
 use crate::cli::program::serin_in;
-use crate::support::control_plane::User;
-use crate::support::kubelet::Behaviour;
-use crate::support::manifests::Manifest;
-use crate::support::site::{AGENT, AGENT_FILE, CANDIDATE, Site};
+use serin_test_support::control_plane::User;
+use serin_test_support::kubelet::Behaviour;
+use serin_test_support::manifests::Manifest;
+use serin_test_support::site::{AGENT, AGENT_FILE, CANDIDATE, Site};
 
 /// Runs a command in the clone, with the state of the rollout from the cluster. Returns what it says.
 pub(crate) async fn command(site: &Site, name: &'static str) -> String {

@@ -4,11 +4,11 @@
 use super::commands::command;
 use super::wait::wait;
 use crate::cli::program::serin_in;
-use crate::support::control_plane::{ControlPlane, User};
-use crate::support::kubelet::Behaviour;
-use crate::support::manifests::{Manifest, config_map, pack};
-use crate::support::site::{AGENT, AGENT_FILE, CANDIDATE, Site};
 use crate::ui::until_page;
+use serin_test_support::control_plane::{ControlPlane, User};
+use serin_test_support::kubelet::Behaviour;
+use serin_test_support::manifests::{Manifest, config_map, pack};
+use serin_test_support::site::{AGENT, AGENT_FILE, CANDIDATE, Site};
 
 const FILES: [&str; 3] = ["pack.yaml", "model.yaml", "settings.yaml"];
 
@@ -29,7 +29,7 @@ fn write(site: &Site, texts: &[String; 3]) {
 #[ignore = "needs a control plane"]
 async fn an_edit_of_content_is_shown_aborted_tried_again_and_rolled_back() {
     let plane = ControlPlane::start_private();
-    for (_, crd) in serin::api::crds::optional() {
+    for (_, crd) in serin_api::crds::optional() {
         plane.install_crd(&serde_saphyr::from_str(crd).unwrap()).await;
     }
     let site = Site::owning(plane).await;

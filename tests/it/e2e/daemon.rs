@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::support::git_server::Protocol;
-use crate::support::manifests::{Manifest, pack};
-use crate::support::site::{AGENT, Site};
+use serin_test_support::git_server::Protocol;
+use serin_test_support::manifests::{Manifest, pack};
+use serin_test_support::site::{AGENT, Site};
 
 #[tokio::test]
 #[ignore = "needs a control plane"]

@@ -2,10 +2,10 @@
 
 use crate::cli::program::serin_in;
 use crate::e2e::commands::command;
-use crate::support::control_plane::User;
-use crate::support::kubelet::Behaviour;
-use crate::support::manifests::Manifest;
-use crate::support::site::{AGENT, AGENT_FILE, CANDIDATE, Site};
+use serin_test_support::control_plane::User;
+use serin_test_support::kubelet::Behaviour;
+use serin_test_support::manifests::Manifest;
+use serin_test_support::site::{AGENT, AGENT_FILE, CANDIDATE, Site};
 
 /// An agent with two pods whose edits are rolled out.
 fn manifest(steps: &[&str]) -> Manifest {
@@ -143,7 +143,7 @@ async fn commands_control_the_rollout_of_an_image() {
     let repository = site.clone.git(&["remote", "get-url", "origin"]);
     let arguments =
         ["abort", AGENT, "-n", &site.namespace, "--kubeconfig", &kubeconfig, "--yes", "--repo", repository.trim()];
-    let aborted = serin_in(&crate::support::process::scratch("elsewhere"), &arguments);
+    let aborted = serin_in(&serin_test_support::process::scratch("elsewhere"), &arguments);
     assert_eq!(aborted.code, 0, "{}", aborted.stderr);
     site.announce();
     until_image("bot:1.3").await;

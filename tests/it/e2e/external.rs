@@ -3,8 +3,8 @@
 
 use serde_json::{Value, json};
 
-use crate::support::manifests::Manifest;
-use crate::support::site::{AGENT, AGENT_FILE, Site};
+use serin_test_support::manifests::Manifest;
+use serin_test_support::site::{AGENT, AGENT_FILE, Site};
 
 /// Takes the place of the mode in the manifest.
 const ROUTING: &str = "external
@@ -54,7 +54,7 @@ async fn start(manifest: &Manifest) -> Site {
     let site = Site::in_mesh().await;
     site.clone.write("routes.yaml", &routes(&site, "5s"));
     for version in ["1.0.0", "2.0.0"] {
-        site.clone.write(&format!("{version}.yaml"), &crate::support::manifests::pack(&site.namespace, version));
+        site.clone.write(&format!("{version}.yaml"), &serin_test_support::manifests::pack(&site.namespace, version));
     }
     site.clone.push_file(AGENT_FILE, &manifest.render(&site.namespace), "an agent on version 1.0.0");
     site.start_with_settings(&format!(
@@ -86,7 +86,11 @@ async fn the_weights_of_a_virtual_service_in_git_belong_to_the_rollout() {
         site.get("virtualservices", "website").await.expect("exists")["spec"]["http"][0]["timeout"] == "9s"
     })
     .await;
-    site.push_file("other.yaml", &crate::support::manifests::config_map(&site.namespace, "other", "x"), "another file");
+    site.push_file(
+        "other.yaml",
+        &serin_test_support::manifests::config_map(&site.namespace, "other", "x"),
+        "another file",
+    );
     site.until("the next commit is applied", || async { site.get("configmaps", "other").await.is_some() }).await;
     assert_eq!(shares(&site).await, [Some(10), Some(0)]);
     let writes = site.requests_since(mark);

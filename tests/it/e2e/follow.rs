@@ -6,10 +6,10 @@ use std::process::{Command, Stdio};
 use serde_json::json;
 
 use crate::cli::program::{in_clone, serin_in};
-use crate::support::control_plane::User;
-use crate::support::manifests::app;
-use crate::support::site::{AGENT, Site};
-use crate::support::until;
+use serin_test_support::control_plane::User;
+use serin_test_support::manifests::app;
+use serin_test_support::site::{AGENT, Site};
+use serin_test_support::until;
 
 const VALUES: &str = "app/values.yaml";
 

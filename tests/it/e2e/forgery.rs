@@ -2,12 +2,12 @@
 
 use kube::api::{DeleteParams, Patch, PatchParams};
 use serde_json::{Value, json};
-use serin::apply::owned_fields;
-use serin::object::{FieldManager, Object, Part};
+use serin_base::object::{FieldManager, Object, Part};
+use serin_manifest::apply::owned_fields;
 
-use crate::support::manifests::Manifest;
-use crate::support::omnia_operator::{BINDINGS, POLICIES};
-use crate::support::site::{AGENT, Site};
+use serin_test_support::manifests::Manifest;
+use serin_test_support::omnia_operator::{BINDINGS, POLICIES};
+use serin_test_support::site::{AGENT, Site};
 
 const OMNIA: &str = "/apis/omnia.altairalabs.ai/v1alpha1";
 const SERIN: &str = "/apis/serin.dev/v1alpha1";

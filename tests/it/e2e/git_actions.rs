@@ -1,8 +1,8 @@
 //! What people do in git during a rollout, and a cluster that is lost.
 
-use crate::support::kubelet::Behaviour;
-use crate::support::manifests::Manifest;
-use crate::support::site::{AGENT, AGENT_FILE, Site};
+use serin_test_support::kubelet::Behaviour;
+use serin_test_support::manifests::Manifest;
+use serin_test_support::site::{AGENT, AGENT_FILE, Site};
 
 const MOVED_FILE: &str = "agents/team/assistant.yaml";
 

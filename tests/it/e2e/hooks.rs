@@ -6,7 +6,7 @@ use std::net::TcpStream;
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use sha2::Sha256;
 
-use crate::support::site::Site;
+use serin_test_support::site::Site;
 
 const SECRET: &str = "a secret of the tests";
 

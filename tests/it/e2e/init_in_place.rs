@@ -4,8 +4,8 @@ use std::fs;
 
 use crate::cli::init::repository;
 use crate::cli::program::serin_in;
-use crate::support::control_plane::{ControlPlane, User};
-use crate::support::manifests::app;
+use serin_test_support::control_plane::{ControlPlane, User};
+use serin_test_support::manifests::app;
 
 #[tokio::test]
 #[ignore = "needs a control plane"]

@@ -2,8 +2,8 @@
 
 use serde_json::json;
 
-use crate::support::manifests::Manifest;
-use crate::support::site::{AGENT, Site};
+use serin_test_support::manifests::Manifest;
+use serin_test_support::site::{AGENT, Site};
 
 /// The candidate's share in the VirtualService.
 async fn routed(site: &Site) -> Option<u64> {

@@ -7,10 +7,10 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use crate::support::manifests::{Manifest, config_map};
-use crate::support::metrics::{Prometheus, Scores};
-use crate::support::process;
-use crate::support::site::{AGENT, AGENT_FILE, Site};
+use serin_test_support::manifests::{Manifest, config_map};
+use serin_test_support::metrics::{Prometheus, Scores};
+use serin_test_support::process;
+use serin_test_support::site::{AGENT, AGENT_FILE, Site};
 
 fn read(file: &str) -> String {
     fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(file)).expect("a file")

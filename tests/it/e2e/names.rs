@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
-use crate::support::manifests::{Manifest, pack};
-use crate::support::site::{AGENT, AGENT_FILE, Site};
+use serin_test_support::manifests::{Manifest, pack};
+use serin_test_support::site::{AGENT, AGENT_FILE, Site};
 
 /// A Deployment of another owner, with two pods.
 async fn foreign_deployment(site: &Site, name: &str) -> Value {

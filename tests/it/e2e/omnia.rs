@@ -3,15 +3,15 @@
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
-use serin::api::names::OPERATOR_FINALIZER;
+use serin_api::names::OPERATOR_FINALIZER;
 
 use crate::cli::doctor::{doctor, results};
-use crate::support::control_plane::User;
-use crate::support::helm::{objects, render};
-use crate::support::manifests::{Manifest, pack};
-use crate::support::omnia_operator::{OmniaOperator, keep_away};
-use crate::support::session_api::SessionApi;
-use crate::support::site::{AGENT, AGENT_FILE, Site};
+use serin_test_support::control_plane::User;
+use serin_test_support::helm::{objects, render};
+use serin_test_support::manifests::{Manifest, pack};
+use serin_test_support::omnia_operator::{OmniaOperator, keep_away};
+use serin_test_support::session_api::SessionApi;
+use serin_test_support::site::{AGENT, AGENT_FILE, Site};
 
 const REPLICAS: u64 = 4;
 

@@ -2,10 +2,10 @@
 
 use serde_json::{Value, json};
 
-use crate::support::control_plane::User;
-use crate::support::kubelet::Behaviour;
-use crate::support::manifests::Manifest;
-use crate::support::site::{AGENT, AGENT_FILE, Site};
+use serin_test_support::control_plane::User;
+use serin_test_support::kubelet::Behaviour;
+use serin_test_support::manifests::Manifest;
+use serin_test_support::site::{AGENT, AGENT_FILE, Site};
 
 /// Creates a ResourceQuota, and waits until it counts.
 async fn set_quota(site: &Site, hard: Value) {

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use crate::support::manifests::{Manifest, pack};
-use crate::support::mesh::Mesh;
-use crate::support::mesh::client::{Answer, shares};
-use crate::support::mesh::istio::Caller;
-use crate::support::rights;
-use crate::support::site::{AGENT, Site};
+use serin_test_support::manifests::{Manifest, pack};
+use serin_test_support::mesh::Mesh;
+use serin_test_support::mesh::client::{Answer, shares};
+use serin_test_support::mesh::istio::Caller;
+use serin_test_support::rights;
+use serin_test_support::site::{AGENT, Site};
 
 async fn create(site: &Site, namespace: &str, kind: &str, spec: Value) {
     let object =

@@ -4,14 +4,14 @@ use std::path::Path;
 
 use jiff::SignedDuration;
 use serde_json::{Value, json};
-use serin::clock::Clock;
-use serin::ids::{AgentKey, TreePath};
-use serin::object::{Object, ObjectKey};
-use serin::settings::SourceOptions;
-use serin::simulation::Simulation;
+use serin_base::ids::{AgentKey, TreePath};
+use serin_base::object::{Object, ObjectKey};
+use serin_controller::settings::SourceOptions;
+use serin_controller::simulation::Simulation;
+use serin_io::clock::Clock;
 
-use crate::support::helm::render;
-use crate::support::process::scratch;
+use serin_test_support::helm::render;
+use serin_test_support::process::scratch;
 
 const PACKS: &str = "\
 apiVersion: omnia.altairalabs.ai/v1alpha1

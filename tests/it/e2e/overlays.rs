@@ -2,9 +2,9 @@
 
 use crate::cli::overlay::{copy_example, publish};
 use crate::cli::program::serin_in;
-use crate::support::control_plane::User;
-use crate::support::kubelet::Behaviour;
-use crate::support::site::{CANDIDATE, Site};
+use serin_test_support::control_plane::User;
+use serin_test_support::kubelet::Behaviour;
+use serin_test_support::site::{CANDIDATE, Site};
 
 #[tokio::test]
 #[ignore = "needs a control plane"]

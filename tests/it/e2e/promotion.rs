@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::support::manifests::Manifest;
-use crate::support::pod_log::Pods;
-use crate::support::site::{AGENT, AGENT_FILE, Site};
+use serin_test_support::manifests::Manifest;
+use serin_test_support::pod_log::Pods;
+use serin_test_support::site::{AGENT, AGENT_FILE, Site};
 
 /// Asserts that the numbers of ready pods (candidate, stable) occur in this order.
 #[track_caller]
@@ -114,7 +114,7 @@ async fn a_promotion_keeps_comments_key_order_and_line_endings() {
     let after = rest.split_once("    runtime:").unwrap().1;
     let without = format!("{before}    runtime:{after}");
     for version in ["1.0.0", "2.0.0"] {
-        let pack = crate::support::manifests::pack(&site.namespace, version);
+        let pack = serin_test_support::manifests::pack(&site.namespace, version);
         site.clone.write(&format!("packs/{version}.yaml"), &pack);
     }
     site.clone.push_file(AGENT_FILE, &without, "an agent");

@@ -1,8 +1,8 @@
 //! A prompt that was edited in place, and that `serin pack publish` rolls out instead.
 
 use crate::cli::program::serin_in;
-use crate::support::manifests::{Manifest, pack};
-use crate::support::site::Site;
+use serin_test_support::manifests::{Manifest, pack};
+use serin_test_support::site::Site;
 
 /// The prompts of a version in the cluster.
 async fn prompts(site: &Site, version: &str) -> String {

@@ -5,11 +5,11 @@ use serde_json::{Value, json};
 
 use super::wait::wait;
 use crate::cli::program::serin_in;
-use crate::support::control_plane::User;
-use crate::support::gitea::Gitea;
-use crate::support::kubelet::Behaviour;
-use crate::support::manifests::{Manifest, pack};
-use crate::support::site::{AGENT, AGENT_FILE, CANDIDATE, Site};
+use serin_test_support::control_plane::User;
+use serin_test_support::gitea::Gitea;
+use serin_test_support::kubelet::Behaviour;
+use serin_test_support::manifests::{Manifest, pack};
+use serin_test_support::site::{AGENT, AGENT_FILE, CANDIDATE, Site};
 
 /// The public address of the web page.
 const PAGE: &str = "https://example.com/serin/";

@@ -6,10 +6,10 @@ use std::fmt::Write as _;
 use std::io::Write as _;
 use std::time::Duration;
 
-use crate::support::control_plane::AuditEvent;
-use crate::support::kubelet::Behaviour;
-use crate::support::manifests::Manifest;
-use crate::support::site::Site;
+use serin_test_support::control_plane::AuditEvent;
+use serin_test_support::kubelet::Behaviour;
+use serin_test_support::manifests::Manifest;
+use serin_test_support::site::Site;
 
 /// The limit for a rollout of four steps, without Events.
 const MAX_WRITES: usize = 28;

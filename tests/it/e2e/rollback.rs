@@ -1,9 +1,9 @@
 //! Rollbacks: by a revert, and because pods fail.
 
 use crate::e2e::promotion::assert_never_fewer;
-use crate::support::kubelet::Behaviour;
-use crate::support::manifests::Manifest;
-use crate::support::site::{AGENT, AGENT_FILE, Site};
+use serin_test_support::kubelet::Behaviour;
+use serin_test_support::manifests::Manifest;
+use serin_test_support::site::{AGENT, AGENT_FILE, Site};
 
 const CANDIDATE_PODS: &str = "assistant-canary-";
 

@@ -3,9 +3,9 @@
 
 use serde_json::Value;
 
-use crate::support::control_plane::{AuditMark, User};
-use crate::support::manifests::Manifest;
-use crate::support::site::{AGENT, AGENT_FILE, CANDIDATE, Site};
+use serin_test_support::control_plane::{AuditMark, User};
+use serin_test_support::manifests::Manifest;
+use serin_test_support::site::{AGENT, AGENT_FILE, CANDIDATE, Site};
 
 /// The limit for the writes to one Deployment when its number of pods changes.
 const MAX_WRITES: usize = 4;

@@ -2,11 +2,11 @@
 
 use serde_json::Value;
 
-use crate::support::git_server::Protocol;
-use crate::support::manifests::config_map;
-use crate::support::process;
-use crate::support::site::Site;
-use crate::support::ssh_server;
+use serin_test_support::git_server::Protocol;
+use serin_test_support::manifests::config_map;
+use serin_test_support::process;
+use serin_test_support::site::Site;
+use serin_test_support::ssh_server;
 
 /// Settings with one source, whose manifests are in `path`.
 fn settings(site: &Site, path: &str, more: &str) -> String {

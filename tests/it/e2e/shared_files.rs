@@ -2,15 +2,15 @@
 
 use kube::api::{Patch, PatchParams};
 use serde_json::{Value, json};
-use serin::clock::{Clock as _, SystemClock};
+use serin_io::clock::{Clock as _, SystemClock};
 
 use super::follow::add_app;
 use crate::cli::program::serin_in;
-use crate::support::control_plane::User;
-use crate::support::foreign_crds;
-use crate::support::manifests::app;
-use crate::support::site::{AGENT, Site};
-use crate::support::until;
+use serin_test_support::control_plane::User;
+use serin_test_support::foreign_crds;
+use serin_test_support::manifests::app;
+use serin_test_support::site::{AGENT, Site};
+use serin_test_support::until;
 
 const SHARED: &str = "shared/values.yaml";
 

@@ -1,8 +1,8 @@
 //! A source that applies only signed commits.
 
-use crate::support::manifests::{Manifest, pack};
-use crate::support::signing_keys::SigningKeys;
-use crate::support::site::{AGENT, AGENT_FILE, Site};
+use serin_test_support::manifests::{Manifest, pack};
+use serin_test_support::signing_keys::SigningKeys;
+use serin_test_support::site::{AGENT, AGENT_FILE, Site};
 
 #[tokio::test]
 #[ignore = "needs a control plane"]

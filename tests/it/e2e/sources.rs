@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 
-use crate::support::manifests::{Manifest, config_map, pack};
-use crate::support::site::Site;
+use serin_test_support::manifests::{Manifest, config_map, pack};
+use serin_test_support::site::Site;
 
 /// Two repositories and two namespaces. The daemon belongs to the first site.
 struct Two {

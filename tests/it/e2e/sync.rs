@@ -6,10 +6,10 @@ use kube::api::{Patch, PatchParams};
 use serde_json::{Value, json};
 
 use crate::cli::program::serin;
-use crate::support::control_plane::User;
-use crate::support::manifests::{Manifest, config_map};
-use crate::support::process;
-use crate::support::site::{AGENT, AGENT_FILE, Site};
+use serin_test_support::control_plane::User;
+use serin_test_support::manifests::{Manifest, config_map};
+use serin_test_support::process;
+use serin_test_support::site::{AGENT, AGENT_FILE, Site};
 
 async fn value_of(site: &Site, name: &str) -> Value {
     site.get("configmaps", name).await.map_or(Value::Null, |map| map["data"]["key"].clone())

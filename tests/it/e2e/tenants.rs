@@ -3,9 +3,9 @@
 use serde_json::{Value, json};
 
 use crate::cli::program::serin;
-use crate::support::control_plane::User;
-use crate::support::manifests::{Manifest, config_map, pack};
-use crate::support::site::{AGENT, AGENT_FILE, Site};
+use serin_test_support::control_plane::User;
+use serin_test_support::manifests::{Manifest, config_map, pack};
+use serin_test_support::site::{AGENT, AGENT_FILE, Site};
 
 /// What Serin writes itself.
 const OWN: [&str; 4] = ["agentrollouts", "agentrollouts/status", "agentruntimes/status", "events"];

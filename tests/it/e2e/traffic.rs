@@ -7,12 +7,12 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::cohorts::{HEADERS, Users, next_pause};
-use crate::support::kubelet::Behaviour;
-use crate::support::manifests::Manifest;
-use crate::support::mesh::Mesh;
-use crate::support::mesh::client::{Answer, MeshClient, SteadyRequests, WebSocket, shares};
-use crate::support::site::Site;
-use crate::support::until;
+use serin_test_support::kubelet::Behaviour;
+use serin_test_support::manifests::Manifest;
+use serin_test_support::mesh::Mesh;
+use serin_test_support::mesh::client::{Answer, MeshClient, SteadyRequests, WebSocket, shares};
+use serin_test_support::site::Site;
+use serin_test_support::until;
 
 /// With this seed, the proxy follows the first weight long before it knows the candidate's pod.
 const WEIGHT_BEFORE_POD: u64 = 83;

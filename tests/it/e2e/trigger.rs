@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
-use crate::support::manifests::{Manifest, pack};
-use crate::support::site::{AGENT, AGENT_FILE, Site};
+use serin_test_support::manifests::{Manifest, pack};
+use serin_test_support::site::{AGENT, AGENT_FILE, Site};
 
 /// The manifest with a trigger for the channel `stable`.
 fn with_trigger(site: &Site, manifest: &Manifest) -> String {

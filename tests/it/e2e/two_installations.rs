@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use crate::support::helm::{chart, objects, run};
-use crate::support::manifests::{Manifest, pack};
-use crate::support::process::scratch;
-use crate::support::site::{AGENT, Site};
+use serin_test_support::helm::{chart, objects, run};
+use serin_test_support::manifests::{Manifest, pack};
+use serin_test_support::process::scratch;
+use serin_test_support::site::{AGENT, Site};
 
 /// Each site has a namespace, a daemon, and a directory in the repository of `shop`. Both daemons
 /// have rights in both namespaces, so only their settings keep them apart.

@@ -9,10 +9,10 @@ use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 
 use crate::cli::program::{Output, in_clone, serin_in};
-use crate::support::http_server::HttpServer;
-use crate::support::kubelet::Behaviour;
-use crate::support::manifests::{Manifest, config_map, pack};
-use crate::support::site::{AGENT, AGENT_FILE, CANDIDATE, Site};
+use serin_test_support::http_server::HttpServer;
+use serin_test_support::kubelet::Behaviour;
+use serin_test_support::manifests::{Manifest, config_map, pack};
+use serin_test_support::site::{AGENT, AGENT_FILE, CANDIDATE, Site};
 
 fn start_wait(site: &Site, commit: &str, flags: &'static [&'static str]) -> JoinHandle<Output> {
     let (directory, commit) = (site.clone.directory().to_owned(), commit.to_owned());

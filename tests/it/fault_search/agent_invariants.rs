@@ -2,16 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use serin::api::Step;
-use serin::api::names::TRACK_LABEL;
-use serin::cluster::simulated::SimulatedCluster;
-use serin::git::simulated::SimulatedRepository;
-use serin::ids::{AgentKey, CommitSha, Uid, Weight};
-use serin::object::{Kind, Object, ObjectKey};
-use serin::rollout::rules::on_edit::rolls_out_edits;
-use serin::rollout::state::candidates::RejectedCandidate;
-use serin::rollout::state::routing::Routing;
-use serin::rollout::{ActiveRollout, Phase, RolloutState};
+use serin_api::Step;
+use serin_api::names::TRACK_LABEL;
+use serin_base::ids::{AgentKey, CommitSha, Uid, Weight};
+use serin_base::object::{Kind, Object, ObjectKey};
+use serin_cluster::simulated::SimulatedCluster;
+use serin_engine::rules::on_edit::rolls_out_edits;
+use serin_engine::state::candidates::RejectedCandidate;
+use serin_engine::state::routing::Routing;
+use serin_engine::{ActiveRollout, Phase, RolloutState};
+use serin_git::simulated::SimulatedRepository;
 
 use super::invariants::{had_version, has_crashing_image, state, total_replicas, version};
 use super::people::{People, is_good};

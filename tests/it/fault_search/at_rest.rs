@@ -1,13 +1,13 @@
 //! What must be true when nothing happens any more.
 
 use serde_json::Value;
-use serin::api::names::TRACK_LABEL;
-use serin::api::{AgentRuntime, Pause, RollbackMode, Step};
-use serin::cluster::simulated::SimulatedCluster;
-use serin::ids::BranchName;
-use serin::object::{Kind, Object, ObjectKey};
-use serin::rollout::ClusterManifest;
-use serin::simulation::Simulation;
+use serin_api::names::TRACK_LABEL;
+use serin_api::{AgentRuntime, Pause, RollbackMode, Step};
+use serin_base::ids::BranchName;
+use serin_base::object::{Kind, Object, ObjectKey};
+use serin_cluster::simulated::SimulatedCluster;
+use serin_controller::simulation::Simulation;
+use serin_engine::ClusterManifest;
 
 use super::desired::{CRASHING, NAMES, SECRET, WRONG};
 use super::invariants::{agent, has_crashing_image, manifest, published_state, state, total_replicas};

@@ -6,13 +6,13 @@ use std::sync::Arc;
 
 use jiff::SignedDuration;
 use serde_json::Value;
-use serin::clock::Clock as _;
-use serin::cluster::simulated::{PodBehaviour, SimulatedCluster};
-use serin::ids::{BranchName, CommitSha, MetricValue, TreePath};
-use serin::measurement::request::MeasuredValue;
-use serin::object::{Kind, ObjectKey};
-use serin::settings::SourceOptions;
-use serin::simulation::Simulation;
+use serin_base::ids::{BranchName, CommitSha, MetricValue, TreePath};
+use serin_base::object::{Kind, ObjectKey};
+use serin_cluster::simulated::{PodBehaviour, SimulatedCluster};
+use serin_controller::settings::SourceOptions;
+use serin_controller::simulation::Simulation;
+use serin_io::clock::Clock as _;
+use serin_measurement::request::MeasuredValue;
 
 use super::at_rest::{candidate_deployment, stable_deployment};
 use super::desired::{NAMES, SECRET};
@@ -21,7 +21,7 @@ use super::metrics::TEMPLATE;
 use super::people::startup;
 use super::reviews::Reviews;
 use super::trial::{Search, Trial, pick, seeds};
-use crate::support::random::SeededRandom;
+use serin_test_support::random::SeededRandom;
 
 /// The files of the shared objects. Each has one value, in the place of `VALUE`.
 const OBJECTS: [(&str, &str); 3] = [

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde_json::{Value, json};
-use serin::git::simulated::SimulatedRepository;
-use serin::ids::{BranchName, TreePath};
+use serin_base::ids::{BranchName, TreePath};
+use serin_git::simulated::SimulatedRepository;
 
 use super::people::is_good;
 use super::trial::pick;
-use crate::support::random::SeededRandom;
+use serin_test_support::random::SeededRandom;
 
 /// The names that people give to the agent.
 pub(super) const NAMES: [&str; 2] = ["agent", "helper"];

@@ -5,15 +5,15 @@ use std::fmt::Write as _;
 use std::sync::{Arc, Mutex};
 
 use jiff::{SignedDuration, Timestamp};
-use serin::clock::Clock;
-use serin::cluster::simulated::{Delivery, PodBehaviour, PodCount};
-use serin::decision::Outcome;
-use serin::ids::CommitSha;
-use serin::object::ObjectKey;
-use serin::reconcile::Task;
-use serin::rollout::Phase;
-use serin::settings::SourceOptions;
-use serin::simulation::Simulation;
+use serin_base::ids::CommitSha;
+use serin_base::object::ObjectKey;
+use serin_cluster::simulated::{Delivery, PodBehaviour, PodCount};
+use serin_controller::reconcile::Task;
+use serin_controller::settings::SourceOptions;
+use serin_controller::simulation::Simulation;
+use serin_engine::Phase;
+use serin_io::clock::Clock;
+use serin_manifest::decision::Outcome;
 
 use super::at_rest::{self, candidate_deployment, stable_deployment};
 use super::desired::{CRASHING, DesiredAgent, NAMES};
@@ -25,7 +25,7 @@ use super::people::{People, startup};
 use super::pods::{self, LONGEST_ROLLBACK, PodFaults};
 use super::reviews::Reviews;
 use super::trial::{MOST_LAG, pick};
-use crate::support::random::SeededRandom;
+use serin_test_support::random::SeededRandom;
 
 /// The maximum time without faults until no more writes follow.
 const LONGEST_RECOVERY: SignedDuration = SignedDuration::from_hours(6);

@@ -4,10 +4,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use super::random::SeededRandom;
-use serin::cluster::ClusterError;
-use serin::cluster::simulated::{ClusterCall, ClusterFault, SimulatedCluster, Verb};
-use serin::git::RepositoryError;
-use serin::git::simulated::{GitCall, GitFault, SimulatedRepository};
+use serin_cluster::ClusterError;
+use serin_cluster::simulated::{ClusterCall, ClusterFault, SimulatedCluster, Verb};
+use serin_git::RepositoryError;
+use serin_git::simulated::{GitCall, GitFault, SimulatedRepository};
 
 /// The random faults of a run.
 pub(super) struct Faults {

@@ -3,18 +3,18 @@
 use std::sync::Arc;
 
 use jiff::SignedDuration;
-use serin::cluster::simulated::{PodBehaviour, PodCount, PodView};
-use serin::ids::TreePath;
-use serin::manifest::Rules;
-use serin::object::{Kind, ObjectKey};
-use serin::settings::SourceOptions;
-use serin::simulation::Simulation;
+use serin_base::ids::TreePath;
+use serin_base::object::{Kind, ObjectKey};
+use serin_cluster::simulated::{PodBehaviour, PodCount, PodView};
+use serin_controller::settings::SourceOptions;
+use serin_controller::simulation::Simulation;
+use serin_manifest::Rules;
 
 use super::at_rest::stable_deployment;
 use super::people::startup;
 use super::trial::{Search, Trial, pick, seeds};
 use super::workload_ref::{ROUTINGS, SERVICE, TRACK, VERSIONED, destinations};
-use crate::support::random::SeededRandom;
+use serin_test_support::random::SeededRandom;
 
 const AGENT: &str = "\
 apiVersion: omnia.altairalabs.ai/v1alpha1

@@ -6,15 +6,15 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use serde_json::Value;
-use serin::cluster::simulated::SimulatedCluster;
-use serin::git::simulated::{LoggedCommit, SimulatedRepository};
-use serin::ids::{AgentKey, BranchName, CommitSha};
-use serin::object::{Object, ObjectKey};
-use serin::report::AgentStatus;
-use serin::rollout::RolloutState;
-use serin::rollout::rules::on_edit::rolls_out_edits;
-use serin::status_branch::status_path;
-use serin::stored::read_document;
+use serin_base::ids::{AgentKey, BranchName, CommitSha};
+use serin_base::object::{Object, ObjectKey};
+use serin_cluster::simulated::SimulatedCluster;
+use serin_engine::RolloutState;
+use serin_engine::rules::on_edit::rolls_out_edits;
+use serin_engine::stored::read_document;
+use serin_git::simulated::{LoggedCommit, SimulatedRepository};
+use serin_report::AgentStatus;
+use serin_report::status_branch::status_path;
 
 use super::agent_invariants::AgentInvariants;
 use super::at_rest::stable_deployment;

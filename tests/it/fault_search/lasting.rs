@@ -4,21 +4,21 @@
 use std::sync::{Arc, Mutex};
 
 use jiff::{SignedDuration, Timestamp};
-use serin::clock::Clock;
-use serin::cluster::ClusterError;
-use serin::cluster::simulated::{ClusterFault, PodCount, Verb};
-use serin::ids::{AgentKey, BranchName, TreePath};
-use serin::object::{Kind, ObjectKey, Part};
-use serin::report::{AgentHealth, AgentStatus};
-use serin::rollout::ClusterManifest;
-use serin::simulation::Simulation;
-use serin::status_branch::status_path;
-use serin::stored::read_document;
+use serin_base::ids::{AgentKey, BranchName, TreePath};
+use serin_base::object::{Kind, ObjectKey, Part};
+use serin_cluster::ClusterError;
+use serin_cluster::simulated::{ClusterFault, PodCount, Verb};
+use serin_controller::simulation::Simulation;
+use serin_engine::ClusterManifest;
+use serin_engine::stored::read_document;
+use serin_io::clock::Clock;
+use serin_report::status_branch::status_path;
+use serin_report::{AgentHealth, AgentStatus};
 
 use super::at_rest::stable_deployment;
 use super::invariants::{manifest, state, total_replicas};
 use super::trial::pick;
-use crate::support::random::SeededRandom;
+use serin_test_support::random::SeededRandom;
 
 /// The words of whoever refuses.
 const WORDS: &str = "nevermore";

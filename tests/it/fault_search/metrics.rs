@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use serin::api::{AgentRuntime, Step};
-use serin::cluster::simulated::SimulatedCluster;
-use serin::git::simulated::LoggedCommit;
-use serin::ids::MetricValue;
-use serin::measure::SimulatedMetrics;
-use serin::measurement::request::MeasuredValue;
-use serin::object::Object;
+use serin_api::{AgentRuntime, Step};
+use serin_base::ids::MetricValue;
+use serin_base::object::Object;
+use serin_cluster::simulated::SimulatedCluster;
+use serin_git::simulated::LoggedCommit;
+use serin_measure::SimulatedMetrics;
+use serin_measurement::request::MeasuredValue;
 
 use super::desired::{NAMES, WRONG};
 use super::faults::SharedFaults;

@@ -29,7 +29,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use driver::Driver;
 use trial::number;
 
-use crate::support::random;
+use serin_test_support::random;
 
 /// How many seeds run by default. Each has about 15 rollouts. `tests/run --full` runs more.
 const SEEDS: u64 = 14;

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use super::desired::{DesiredAgent, FILES, NAMES, ROUTINGS, pods, steps};
 use super::metrics::TEMPLATE;
 use super::trial::pick;
-use crate::support::random::SeededRandom;
 use jiff::SignedDuration;
 use serde_json::Value;
-use serin::git::simulated::{LoggedCommit, SimulatedPerson, SimulatedRepository};
-use serin::ids::{BranchName, CommitSha, TreePath};
-use serin::rollout::input::freeze::FREEZE_FILE;
+use serin_base::ids::{BranchName, CommitSha, TreePath};
+use serin_engine::input::freeze::FREEZE_FILE;
+use serin_git::simulated::{LoggedCommit, SimulatedPerson, SimulatedRepository};
+use serin_test_support::random::SeededRandom;
 
 /// The versions that people try. Pods with version 3 never become ready, and 2.1.0 answers badly.
 const VERSIONS: [&str; 7] = ["1.0.0", "1.1.0", "1.2.0", "2.0.0", "2.1.0", "3.0.0", "3.1.0"];

@@ -3,14 +3,14 @@
 
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
-use serin::api::names::{AGENT_LABEL, TRACK_LABEL};
-use serin::cluster::ClusterReader as _;
-use serin::cluster::simulated::SimulatedCluster;
-use serin::ids::AgentKey;
-use serin::object::{Kind, Object, ObjectKey};
+use serin_api::names::{AGENT_LABEL, TRACK_LABEL};
+use serin_base::ids::AgentKey;
+use serin_base::object::{Kind, Object, ObjectKey};
+use serin_cluster::ClusterReader as _;
+use serin_cluster::simulated::SimulatedCluster;
 
 use super::trial::pick;
-use crate::support::random::SeededRandom;
+use serin_test_support::random::SeededRandom;
 
 /// The progress deadline, then the end of a pod and the start of another, with time to spare.
 pub(super) const LONGEST_ROLLBACK: SignedDuration = SignedDuration::from_mins(6);

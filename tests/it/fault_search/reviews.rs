@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use serin::git_host::simulated::SimulatedHost;
-use serin::git_host::{HostFault, MergeMethod, RequestPolicy, RequestState, RequestUse};
-use serin::simulation::Simulation;
+use serin_controller::simulation::Simulation;
+use serin_git::host::simulated::SimulatedHost;
+use serin_git::host::{HostFault, MergeMethod, RequestPolicy, RequestState, RequestUse};
 
 use super::faults::SharedFaults;
 use super::trial::pick;
-use crate::support::random::SeededRandom;
+use serin_test_support::random::SeededRandom;
 
 pub(super) struct Reviews(Arc<SimulatedHost>);
 

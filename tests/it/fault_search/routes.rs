@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use serde_json::Value;
-use serin::cluster::simulated::SimulatedCluster;
-use serin::object::{Kind, Object, ObjectKey};
+use serin_base::object::{Kind, Object, ObjectKey};
+use serin_cluster::simulated::SimulatedCluster;
 
 fn live(cluster: &SimulatedCluster, kind: Kind, name: &str) -> Option<Arc<Object>> {
     cluster.live(&ObjectKey::new(kind, "prod", name))

@@ -4,8 +4,8 @@ use std::ops::Range;
 use std::sync::{Arc, Mutex};
 
 use jiff::SignedDuration;
-use serin::clock::Clock as _;
-use serin::simulation::Simulation;
+use serin_controller::simulation::Simulation;
+use serin_io::clock::Clock as _;
 
 use super::faults::{self, Faults, SharedFaults};
 use super::random::SeededRandom;

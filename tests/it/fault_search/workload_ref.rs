@@ -7,13 +7,13 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use jiff::SignedDuration;
 use serde_json::{Value, json};
-use serin::cluster::simulated::{ClusterFault, PodBehaviour, PodView, SimulatedCluster};
-use serin::ids::{MetricValue, TreePath, Uid};
-use serin::manifest::{KindRule, Rules};
-use serin::measurement::request::MeasuredValue;
-use serin::object::{Kind, Object, ObjectKey};
-use serin::settings::SourceOptions;
-use serin::simulation::Simulation;
+use serin_base::ids::{MetricValue, TreePath, Uid};
+use serin_base::object::{Kind, Object, ObjectKey};
+use serin_cluster::simulated::{ClusterFault, PodBehaviour, PodView, SimulatedCluster};
+use serin_controller::settings::SourceOptions;
+use serin_controller::simulation::Simulation;
+use serin_manifest::{KindRule, Rules};
+use serin_measurement::request::MeasuredValue;
 
 use super::at_rest::{candidate_deployment, stable_deployment};
 use super::faults::is_write;
@@ -21,7 +21,7 @@ use super::invariants::{agent, state};
 use super::metrics::TEMPLATE;
 use super::people::startup;
 use super::trial::{Search, Trial, pick, seeds};
-use crate::support::random::SeededRandom;
+use serin_test_support::random::SeededRandom;
 
 const NAME: &str = "bot";
 const AGENT: &str = "prod/agent.yaml";

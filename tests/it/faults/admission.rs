@@ -3,10 +3,10 @@
 use serde_json::json;
 
 use crate::e2e::promotion::assert_never_fewer;
-use crate::support::admission::{Admission, WEBHOOKS};
-use crate::support::manifests::{Manifest, config_map};
-use crate::support::middleman::Middleman;
-use crate::support::site::Site;
+use serin_test_support::admission::{Admission, WEBHOOKS};
+use serin_test_support::manifests::{Manifest, config_map};
+use serin_test_support::middleman::Middleman;
+use serin_test_support::site::Site;
 
 /// The message of the webhook. It contains "cannot", as errors of RBAC do.
 const DENIAL: &str = "this pack cannot go live on a Friday";

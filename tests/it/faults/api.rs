@@ -6,9 +6,9 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::e2e::promotion::assert_never_fewer;
-use crate::support::api_proxy::{ApiProxy, ProxyAction};
-use crate::support::manifests::Manifest;
-use crate::support::site::Site;
+use serin_test_support::api_proxy::{ApiProxy, ProxyAction};
+use serin_test_support::manifests::Manifest;
+use serin_test_support::site::Site;
 
 /// A site with a proxy between the daemon and the API server.
 pub(crate) async fn proxied(manifest: &Manifest) -> (Site, ApiProxy) {

@@ -3,9 +3,9 @@
 use std::path::Path;
 use std::thread;
 
-use crate::support::git_clone::{Clone, hermetic_git};
-use crate::support::process::{Running, free_port, scratch};
-use crate::support::until;
+use serin_test_support::git_clone::{Clone, hermetic_git};
+use serin_test_support::process::{Running, free_port, scratch};
+use serin_test_support::until;
 
 const PEOPLE: usize = 20;
 

@@ -1,10 +1,10 @@
 //! The disk of the mirrors is full in the middle of a rollout.
 
 use crate::e2e::promotion::assert_never_fewer;
-use crate::support::kubelet::Behaviour;
-use crate::support::manifests::{Manifest, config_map};
-use crate::support::site::{AGENT, AGENT_FILE, Site};
-use crate::support::small_disk::SmallDisk;
+use serin_test_support::kubelet::Behaviour;
+use serin_test_support::manifests::{Manifest, config_map};
+use serin_test_support::site::{AGENT, AGENT_FILE, Site};
+use serin_test_support::small_disk::SmallDisk;
 
 /// A site with a full disk in the middle of a rollout.
 async fn with_full_disk(disk: SmallDisk, manifest: &Manifest) -> Site {

@@ -1,8 +1,8 @@
 //! The git server rejects a push, somebody else pushes first, or the branch is force-pushed.
 
 use crate::e2e::promotion::assert_never_fewer;
-use crate::support::manifests::Manifest;
-use crate::support::site::{AGENT, AGENT_FILE, Site};
+use serin_test_support::manifests::Manifest;
+use serin_test_support::site::{AGENT, AGENT_FILE, Site};
 
 #[tokio::test]
 #[ignore = "needs a control plane"]

@@ -10,10 +10,10 @@ use std::sync::atomic::{AtomicU8, Ordering};
 use serde_json::Value;
 
 use crate::e2e::promotion::assert_never_fewer;
-use crate::support::api_proxy::{ApiProxy, ProxyAction};
-use crate::support::kubelet::Behaviour;
-use crate::support::manifests::Manifest;
-use crate::support::site::{AGENT, AGENT_FILE, CANDIDATE, Site};
+use serin_test_support::api_proxy::{ApiProxy, ProxyAction};
+use serin_test_support::kubelet::Behaviour;
+use serin_test_support::manifests::Manifest;
+use serin_test_support::site::{AGENT, AGENT_FILE, CANDIDATE, Site};
 
 /// Holds the first push to `main` until the file `killed` exists, and then rejects it.
 const HOLD_PUSH: &str = "case $1 in refs/heads/main) ;; *) exit 0;; esac\n\
@@ -105,7 +105,7 @@ fn count(proxy: &ApiProxy, method: &str, ending: &str, code: u16) -> usize {
 
 /// All states of the agent's rollouts, in order.
 fn states(site: &Site) -> Vec<Value> {
-    let is_status = |event: &crate::support::control_plane::AuditEvent| {
+    let is_status = |event: &serin_test_support::control_plane::AuditEvent| {
         event.resource() == "agentrollouts/status" && event.name() == AGENT && event.code() == 200
     };
     let requests = site.requests();

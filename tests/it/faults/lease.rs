@@ -3,18 +3,18 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use serin::clock::SystemClock;
-use serin::cluster::api_server::{ApiServer, ApiServerOptions, Connection};
-use serin::object::{Kind, ObjectKey};
-use serin::reconcile::leader::{Elector, HolderIdentity, LeadershipChange};
-use serin::telemetry::Metrics;
-use serin::web::Health;
+use serin_base::object::{Kind, ObjectKey};
+use serin_cluster::api_server::{ApiServer, ApiServerOptions, Connection};
+use serin_controller::reconcile::leader::{Elector, HolderIdentity, LeadershipChange};
+use serin_controller::telemetry::Metrics;
+use serin_controller::web::Health;
+use serin_io::clock::SystemClock;
 
-use crate::support::control_plane::{ControlPlane, User};
-use crate::support::manifests::Manifest;
-use crate::support::process::scratch;
-use crate::support::site::{AGENT, AGENT_FILE, Site};
-use crate::support::until;
+use serin_test_support::control_plane::{ControlPlane, User};
+use serin_test_support::manifests::Manifest;
+use serin_test_support::process::scratch;
+use serin_test_support::site::{AGENT, AGENT_FILE, Site};
+use serin_test_support::until;
 
 #[tokio::test]
 #[ignore = "needs a control plane"]

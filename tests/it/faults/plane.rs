@@ -1,10 +1,10 @@
 //! Outages of the control plane. These tests have a control plane of their own.
 
-use crate::support::control_plane::ControlPlane;
 use serde_json::json;
+use serin_test_support::control_plane::ControlPlane;
 
-use crate::support::manifests::{Manifest, config_map};
-use crate::support::site::Site;
+use serin_test_support::manifests::{Manifest, config_map};
+use serin_test_support::site::Site;
 
 const UNREACHABLE: &str = "the API server is unavailable";
 

@@ -3,8 +3,8 @@
 use serde_json::json;
 
 use crate::e2e::promotion::assert_never_fewer;
-use crate::support::manifests::{Manifest, config_map};
-use crate::support::site::{AGENT_FILE, Site};
+use serin_test_support::manifests::{Manifest, config_map};
+use serin_test_support::site::{AGENT_FILE, Site};
 
 #[tokio::test]
 #[ignore = "needs a control plane"]

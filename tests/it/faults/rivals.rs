@@ -1,8 +1,8 @@
 //! A person changes the manifest of an agent after Serin has read it, and before Serin's push
 //! arrives.
 
-use crate::support::manifests::Manifest;
-use crate::support::site::{AGENT, AGENT_FILE, Site};
+use serin_test_support::manifests::Manifest;
+use serin_test_support::site::{AGENT, AGENT_FILE, Site};
 
 /// Installs a hook that commits once, after Serin's push was received and before the branch is
 /// updated. `edit` is a shell filter for the manifest. `None`: the commit deletes it.

@@ -11,12 +11,12 @@ use std::time::Duration;
 use flate2::Compression;
 use flate2::write::ZlibEncoder;
 
-use crate::support::git_clone::git_with_input;
-use crate::support::git_remotes::{NAME, Real, Remote as _, Way};
-use crate::support::git_server::Protocol;
-use crate::support::middleman::Middleman;
-use crate::support::process::{self, Running};
-use crate::support::{POLL_INTERVAL, until};
+use serin_test_support::git_clone::git_with_input;
+use serin_test_support::git_remotes::{NAME, Real, Remote as _, Way};
+use serin_test_support::git_server::Protocol;
+use serin_test_support::middleman::Middleman;
+use serin_test_support::process::{self, Running};
+use serin_test_support::{POLL_INTERVAL, until};
 
 const MAP: &str = "apiVersion: v1\nkind: ConfigMap\nmetadata: { name: map, namespace: shop }\n";
 

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use serin::git::{Author, NewCommit, Publication, PublishOutcome, Repository, RepositoryError, Revision};
-use serin::ids::{BlobId, BranchName, CommitSha, TreePath};
+use serin_base::ids::{BlobId, BranchName, CommitSha, TreePath};
+use serin_git::{Author, NewCommit, Publication, PublishOutcome, Repository, RepositoryError, Revision};
 
-use crate::support::certificates::Shown;
-use crate::support::git_remotes::{Real, Remote, Simulated, Way, noon};
-use crate::support::git_server::Protocol;
+use serin_test_support::certificates::Shown;
+use serin_test_support::git_remotes::{Real, Remote, Simulated, Way, noon};
+use serin_test_support::git_server::Protocol;
 
 /// The cases of the first list talk to the server in a way of their own, and run with each protocol.
 macro_rules! contract {

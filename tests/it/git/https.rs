@@ -4,19 +4,19 @@ use std::fs;
 use std::io::{Read as _, Write as _};
 use std::path::Path;
 
-use serin::git::mirror::Mirror;
-use serin::git::{
+use serin_base::ids::{BranchName, CommitSha, TreePath};
+use serin_git::mirror::Mirror;
+use serin_git::{
     Access, Author, NewCommit, Proxy, Publication, PublishOutcome, Repository, RepositoryError, Revision, Secret,
     SecretLocation, TokenScheme,
 };
-use serin::ids::{BranchName, CommitSha, TreePath};
 
-use crate::support::certificates::{self, Shown};
-use crate::support::git_remotes::{NAME, Real, Remote as _, Way, noon, settings};
-use crate::support::git_server::Protocol;
-use crate::support::middleman::{Act, Middleman};
-use crate::support::process::{self, Running};
-use crate::support::until;
+use serin_test_support::certificates::{self, Shown};
+use serin_test_support::git_remotes::{NAME, Real, Remote as _, Way, noon, settings};
+use serin_test_support::git_server::Protocol;
+use serin_test_support::middleman::{Act, Middleman};
+use serin_test_support::process::{self, Running};
+use serin_test_support::until;
 
 const HTTP: Way = Way::Server(Protocol::Http);
 const HTTPS: Way = Way::Server(Protocol::Https(Shown::Good));

@@ -7,19 +7,19 @@ use std::path::Path;
 use std::time::Duration;
 
 use futures::{FutureExt as _, StreamExt as _};
-use serin::commit::SkippedEntry;
-use serin::git::mirror::{Mirror, MirrorSettings};
-use serin::git::{
+use serin_base::commit::SkippedEntry;
+use serin_base::ids::{BranchName, CommitSha, TreePath};
+use serin_git::mirror::{Mirror, MirrorSettings};
+use serin_git::{
     Access, Author, NetworkLimits, NewCommit, Publication, PublishOutcome, Repository, RepositoryError, Revision,
 };
-use serin::ids::{BranchName, CommitSha, TreePath};
 
-use crate::support::eventually;
-use crate::support::git_clone::{Clone, git_with_input, hermetic_git};
-use crate::support::git_remotes::{NAME, Real, Remote as _, Way, noon, settings};
-use crate::support::git_server::Protocol;
-use crate::support::middleman::{Act, Middleman};
-use crate::support::process;
+use serin_test_support::eventually;
+use serin_test_support::git_clone::{Clone, git_with_input, hermetic_git};
+use serin_test_support::git_remotes::{NAME, Real, Remote as _, Way, noon, settings};
+use serin_test_support::git_server::Protocol;
+use serin_test_support::middleman::{Act, Middleman};
+use serin_test_support::process;
 
 const HTTP: Way = Way::Server(Protocol::Http);
 const DAEMON: Way = Way::Server(Protocol::Git);

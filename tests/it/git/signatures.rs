@@ -3,16 +3,16 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use serin::git::mirror::Mirror;
-use serin::git::{Access, Author, NewCommit, Publication, PublishOutcome, Repository, RepositoryError};
-use serin::ids::{BranchName, CommitSha, TreePath};
-use serin::reconcile::sources::Source;
-use serin::settings::SourceOptions;
+use serin_base::ids::{BranchName, CommitSha, TreePath};
+use serin_controller::reconcile::sources::Source;
+use serin_controller::settings::SourceOptions;
+use serin_git::mirror::Mirror;
+use serin_git::{Access, Author, NewCommit, Publication, PublishOutcome, Repository, RepositoryError};
 
-use crate::support::git_clone::{Clone, hermetic_git};
-use crate::support::git_remotes::{noon, settings};
-use crate::support::process;
-use crate::support::signing_keys::SigningKeys;
+use serin_test_support::git_clone::{Clone, hermetic_git};
+use serin_test_support::git_remotes::{noon, settings};
+use serin_test_support::process;
+use serin_test_support::signing_keys::SigningKeys;
 
 /// A repository with one commit of `signer`, a clone of it, and a mirror that needs signatures.
 fn repository(keys: &SigningKeys, signer: &str, serin: &str) -> (std::path::PathBuf, Clone, Mirror) {

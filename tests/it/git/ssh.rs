@@ -5,14 +5,14 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use serin::git::mirror::{Mirror, MirrorSettings};
-use serin::git::{Access, Author, NetworkLimits, NewCommit, Publication, PublishOutcome, Repository, SecretLocation};
-use serin::ids::{BranchName, TreePath};
+use serin_base::ids::{BranchName, TreePath};
+use serin_git::mirror::{Mirror, MirrorSettings};
+use serin_git::{Access, Author, NetworkLimits, NewCommit, Publication, PublishOutcome, Repository, SecretLocation};
 
-use crate::support::git_remotes::{NAME, Real, Remote as _, Way, noon, settings};
-use crate::support::git_server::Protocol;
-use crate::support::middleman::Middleman;
-use crate::support::{process, ssh_server};
+use serin_test_support::git_remotes::{NAME, Real, Remote as _, Way, noon, settings};
+use serin_test_support::git_server::Protocol;
+use serin_test_support::middleman::Middleman;
+use serin_test_support::{process, ssh_server};
 
 const SSH: Way = Way::Server(Protocol::Ssh);
 

@@ -8,16 +8,16 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use serin::commit::RequestText;
-use serin::git::{Access, RepoAddress, SecretLocation};
-use serin::git_host::{
+use serin_base::commit::RequestText;
+use serin_base::ids::{BranchName, CommitSha};
+use serin_git::host::{
     CommitState, CommitStatus, GITEA, GITHUB, GITLAB, GitHost, GitHubApp, HostFault, HostProgram, HostSettings,
     MergeMethod, RequestState,
 };
-use serin::ids::{BranchName, CommitSha};
+use serin_git::{Access, RepoAddress, SecretLocation};
 
-use crate::support::gitea::Gitea;
-use crate::support::{poll, process};
+use serin_test_support::gitea::Gitea;
+use serin_test_support::{poll, process};
 use server::HostServer;
 
 fn settings(program: &'static HostProgram, repo: &str, token: &str) -> HostSettings {

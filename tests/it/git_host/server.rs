@@ -8,9 +8,9 @@ use axum::Router;
 use axum::http::{HeaderMap, Method, Uri};
 use axum::response::Response;
 use serde_json::{Value, json};
-use serin::git_host::{GITLAB, HostProgram};
+use serin_git::host::{GITLAB, HostProgram};
 
-use crate::support::http_server::HttpServer;
+use serin_test_support::http_server::HttpServer;
 
 const PAGE: usize = 2;
 

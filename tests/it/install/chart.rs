@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 use serde_json::{Value, json};
 
 use crate::cli::program::serin;
-use crate::support::control_plane::{ControlPlane, User};
-use crate::support::helm::{chart, example_values, helm, objects, render, run};
-use crate::support::process::scratch;
-use crate::support::rights::AGGREGATE_TO_VIEW;
-use crate::support::until;
+use serin_test_support::control_plane::{ControlPlane, User};
+use serin_test_support::helm::{chart, example_values, helm, objects, render, run};
+use serin_test_support::process::scratch;
+use serin_test_support::rights::AGGREGATE_TO_VIEW;
+use serin_test_support::until;
 
 const CRDS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
 
@@ -183,7 +183,7 @@ fn earlier_chart() -> PathBuf {
     let column = "        - { name: Phase, type: string, jsonPath: .status.summary.phase }\n";
     assert!(text.contains(column));
     std::fs::write(&file, text.replace(column, "")).unwrap();
-    for (file, _) in serin::api::crds::optional() {
+    for (file, _) in serin_api::crds::optional() {
         std::fs::remove_file(copy.join("files/crds").join(file)).unwrap();
     }
     let values = std::fs::read_to_string(copy.join("values.yaml")).unwrap();
@@ -209,7 +209,7 @@ async fn the_chart_is_installed_upgraded_and_uninstalled_under_restricted_pod_se
     let labels: BTreeMap<_, _> = ["enforce", "warn"].map(restricted).into();
     plane.create("/api/v1/namespaces", &json!({"metadata": {"name": "serin", "labels": labels}})).await;
     // The chart of Omnia has this CRD too.
-    let (_, packs) = serin::api::crds::all().into_iter().find(|(file, _)| *file == "promptpacks.yaml").unwrap();
+    let (_, packs) = serin_api::crds::all().into_iter().find(|(file, _)| *file == "promptpacks.yaml").unwrap();
     let mut packs: Value = serde_saphyr::from_str(packs).unwrap();
     packs["metadata"]["annotations"] = json!({"omnia": "owns it"});
     plane.install_crd(&packs).await;
@@ -282,7 +282,7 @@ async fn the_chart_installs_provider_and_tool_registry_only_where_none_exist() {
 
     remove(PROVIDERS).await;
     remove(REGISTRIES).await;
-    let mut foreign: Value = serde_saphyr::from_str(serin::api::crds::optional()[0].1).unwrap();
+    let mut foreign: Value = serde_saphyr::from_str(serin_api::crds::optional()[0].1).unwrap();
     foreign["metadata"]["annotations"] = json!({"omnia": "owns it"});
     foreign["spec"]["names"]["shortNames"] = json!(["theirs"]);
     plane.install_crd(&foreign).await;

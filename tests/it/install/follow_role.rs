@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use serde_json::json;
 
 use super::chart::copy_of_chart;
-use crate::support::control_plane::{ControlPlane, User};
-use crate::support::helm::{chart, example_values, helm, objects, render, run};
-use crate::support::until;
+use serin_test_support::control_plane::{ControlPlane, User};
+use serin_test_support::helm::{chart, example_values, helm, objects, render, run};
+use serin_test_support::until;
 
 const RBAC: &str = "/apis/rbac.authorization.k8s.io/v1";
 const ONE_NAMESPACE: &str = "--set=settings.kubernetes.namespaces={serin}";

@@ -12,16 +12,16 @@ use k8s_openapi::api::core::v1::{ConfigMap, ServiceAccount};
 use k8s_openapi::api::rbac::v1::PolicyRule;
 use kube::api::{Patch, PatchParams, PostParams};
 use serde_json::{Value, json};
-use serin::workload::{WorkloadSettings, render_access};
+use serin_workload::{WorkloadSettings, render_access};
 
-use crate::support::control_plane::{AuditEvent, ControlPlane, User};
-use crate::support::daemon::Daemon;
-use crate::support::git_clone::{Clone, hermetic_git};
-use crate::support::helm::{chart, helm};
-use crate::support::manifests::app;
-use crate::support::process::{Running, free_port, scratch};
-use crate::support::rights::installed_rules;
-use crate::support::until;
+use serin_test_support::control_plane::{AuditEvent, ControlPlane, User};
+use serin_test_support::daemon::Daemon;
+use serin_test_support::git_clone::{Clone, hermetic_git};
+use serin_test_support::helm::{chart, helm};
+use serin_test_support::manifests::app;
+use serin_test_support::process::{Running, free_port, scratch};
+use serin_test_support::rights::installed_rules;
+use serin_test_support::until;
 
 /// Group, resource and verb.
 type Permission = (String, String, String);
@@ -90,7 +90,7 @@ fn granted() -> BTreeSet<Permission> {
         "metadata": {"name": "a", "namespace": "n", "uid": "u"},
         "spec": {"externalAuth": {"clientKeys": {}}},
     });
-    let agent = serin::object::Object::from_value(agent).expect("an object");
+    let agent = serin_base::object::Object::from_value(agent).expect("an object");
     let credentials = ["key".to_owned()].into();
     let [_, role, _] = render_access(&agent, &credentials, &WorkloadSettings::default()).expect("a role");
     permissions(&serde_json::from_value::<Vec<_>>(role.at("/rules").expect("rules").clone()).expect("rules"))

@@ -6,12 +6,12 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value;
-use serin::ids::{AgentKey, BranchName, TreePath};
-use serin::object::ObjectKey;
-use serin::report::{AgentStatus, RolloutHistory, RolloutOutcome};
-use serin::simulation::Simulation;
-use serin::status_branch::{history_path, status_path};
-use serin::stored::read_document;
+use serin_base::ids::{AgentKey, BranchName, TreePath};
+use serin_base::object::ObjectKey;
+use serin_controller::simulation::Simulation;
+use serin_engine::stored::read_document;
+use serin_report::status_branch::{history_path, status_path};
+use serin_report::{AgentStatus, RolloutHistory, RolloutOutcome};
 
 use super::repository::{Branches, Files, serin_without_cluster};
 use super::snapshot::STATUS_BRANCH;

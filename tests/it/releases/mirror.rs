@@ -6,14 +6,14 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use serin::git::mirror::{Mirror, MirrorSettings};
-use serin::git::{Access, Repository as _};
-use serin::ids::BranchName;
+use serin_base::ids::BranchName;
+use serin_git::mirror::{Mirror, MirrorSettings};
+use serin_git::{Access, Repository as _};
 
 use super::{check_or_update, releases_with};
-use crate::support::git_clone::{Clone, hermetic_git};
-use crate::support::git_remotes::settings;
-use crate::support::process::scratch;
+use serin_test_support::git_clone::{Clone, hermetic_git};
+use serin_test_support::git_remotes::settings;
+use serin_test_support::process::scratch;
 
 /// The file of a release with the files of a mirror.
 const FILE: &str = "mirror.yaml";

@@ -17,15 +17,15 @@ use std::path::Path;
 
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
-use serin::clock::Clock;
-use serin::cluster::simulated::PodBehaviour;
-use serin::ids::{AgentKey, BranchName, MetricValue, TreePath};
-use serin::measurement::request::MeasuredValue;
-use serin::object::{Kind, ObjectKey};
-use serin::report::RolloutHistory;
-use serin::rollout::RolloutState;
-use serin::settings::SourceOptions;
-use serin::simulation::Simulation;
+use serin_base::ids::{AgentKey, BranchName, MetricValue, TreePath};
+use serin_base::object::{Kind, ObjectKey};
+use serin_cluster::simulated::PodBehaviour;
+use serin_controller::settings::SourceOptions;
+use serin_controller::simulation::Simulation;
+use serin_engine::RolloutState;
+use serin_io::clock::Clock;
+use serin_measurement::request::MeasuredValue;
+use serin_report::RolloutHistory;
 use sha2::{Digest as _, Sha256};
 
 use crate::cli::program::serin;
@@ -160,7 +160,7 @@ fn histories(simulation: &Simulation) -> Vec<RolloutHistory> {
     let tip = simulation.repository.tip(&BranchName::new(snapshot::STATUS_BRANCH)).unwrap();
     let files = simulation.repository.files(&tip);
     let histories = files.iter().filter(|(path, _)| path.as_str().contains("/history/"));
-    histories.map(|(_, text)| serin::stored::read_document(text).unwrap()).collect()
+    histories.map(|(_, text)| serin_engine::stored::read_document(text).unwrap()).collect()
 }
 
 /// A simulation with everything that a release left behind, in which Serin does not run yet.

@@ -9,8 +9,8 @@ use serde::Deserialize;
 
 use super::snapshot::STATUS_BRANCH;
 use crate::cli::program::{Output, in_clone, run};
-use crate::support::git_clone::{Clone, hermetic_git};
-use crate::support::process::scratch;
+use serin_test_support::git_clone::{Clone, hermetic_git};
+use serin_test_support::process::scratch;
 
 /// Texts by their paths.
 pub(super) type Files = BTreeMap<String, String>;

@@ -8,13 +8,13 @@ use futures::FutureExt as _;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use serin::apply::owned_fields;
-use serin::clock::Clock;
-use serin::cluster::Cluster;
-use serin::git::{Author, NewCommit, Publication, PublishOutcome, Repository};
-use serin::ids::{BranchName, CommitSha, TreePath};
-use serin::object::{Apply, Expect, FieldManager, Kind, Object, Part};
-use serin::simulation::Simulation;
+use serin_base::ids::{BranchName, CommitSha, TreePath};
+use serin_base::object::{Apply, Expect, FieldManager, Kind, Object, Part};
+use serin_cluster::Cluster;
+use serin_controller::simulation::Simulation;
+use serin_git::{Author, NewCommit, Publication, PublishOutcome, Repository};
+use serin_io::clock::Clock;
+use serin_manifest::apply::owned_fields;
 
 pub(super) const STATUS_BRANCH: &str = "serin/status/simulation";
 

@@ -6,12 +6,12 @@ use std::net::Ipv4Addr;
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::support::mesh::client::{Answer, MeshClient, shares};
-use crate::support::mesh::envoy::Envoy;
-use crate::support::mesh::istio::{Caller, EnvoyConfig, Labels, ReadyPod, RoutingObjects, translate};
-use crate::support::mesh::pod_server::PodServer;
+use serin_test_support::mesh::client::{Answer, MeshClient, shares};
+use serin_test_support::mesh::envoy::Envoy;
+use serin_test_support::mesh::istio::{Caller, EnvoyConfig, Labels, ReadyPod, RoutingObjects, translate};
+use serin_test_support::mesh::pod_server::PodServer;
 
-const EXAMPLES: &str = include_str!("../support/mesh/istio_examples.yaml");
+const EXAMPLES: &str = include_str!("../../../crates/test-support/src/mesh/istio_examples.yaml");
 
 #[derive(Deserialize)]
 struct Examples {

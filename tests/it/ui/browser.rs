@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 use super::shop::{HIDDEN, NEW_RULE, OLD_RULE, Shop};
 use super::{Ui, get, request};
 use crate::cli::program::serin_in;
-use crate::support::browser::{Browser, ENTER};
-use crate::support::until;
+use serin_test_support::browser::{Browser, ENTER};
+use serin_test_support::until;
 
 /// As markup, it would end a text or an attribute, and add an element of the class `x`.
 pub(super) const MARKUP: &str = " '\"></dd><img class=x src=x onerror=a()>&lt;";

@@ -1,10 +1,10 @@
 //! The page on a real API server: of the leader, of another replica, and of `serin ui`.
 
 use super::{Ui, get, get_json, until_page};
-use crate::support::api_proxy::{ApiProxy, ProxyAction};
-use crate::support::control_plane::{AuditEvent, User};
-use crate::support::manifests::{Manifest, pack};
-use crate::support::site::{AGENT, Site};
+use serin_test_support::api_proxy::{ApiProxy, ProxyAction};
+use serin_test_support::control_plane::{AuditEvent, User};
+use serin_test_support::manifests::{Manifest, pack};
+use serin_test_support::site::{AGENT, Site};
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs a control plane"]

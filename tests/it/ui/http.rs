@@ -4,9 +4,9 @@ use serde_json::{Value, json};
 
 use super::{Ui, get, get_json, request, until_page};
 use crate::cli::program::{serin, serin_in};
-use crate::support::git_clone::{Clone, hermetic_git};
-use crate::support::manifests::pack;
-use crate::support::process::scratch;
+use serin_test_support::git_clone::{Clone, hermetic_git};
+use serin_test_support::manifests::pack;
+use serin_test_support::process::scratch;
 
 const AT: &str = "2026-01-08T10:00:00Z";
 const ROLLOUT: &str = "20260108t100000-0123abcd-1";

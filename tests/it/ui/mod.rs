@@ -13,8 +13,8 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::support::eventually;
-use crate::support::process::{Running, scratch};
+use serin_test_support::eventually;
+use serin_test_support::process::{Running, scratch};
 
 /// A running `serin ui`.
 struct Ui {
@@ -60,6 +60,7 @@ pub(crate) fn get_json(port: u16, path: &str) -> Value {
 
 /// Waits until a page has `text`, and returns the page.
 pub(crate) async fn until_page(port: u16, path: &str, text: &str) -> String {
-    let found = crate::support::poll(|| async { Some(get(port, path).body).filter(|page| page.contains(text)) }).await;
+    let found =
+        serin_test_support::poll(|| async { Some(get(port, path).body).filter(|page| page.contains(text)) }).await;
     found.unwrap_or_else(|| panic!("{path} does not have {text:?}:\n{}", get(port, path).body))
 }

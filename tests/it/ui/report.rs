@@ -13,8 +13,8 @@ use tempfile::TempDir;
 
 use super::browser::MARKUP;
 use crate::cli::program::{Output, serin_in};
-use crate::support::browser::Browser;
-use crate::support::http_server::HttpServer;
+use serin_test_support::browser::Browser;
+use serin_test_support::http_server::HttpServer;
 
 fn agent(is_candidate: bool, mark: &'static str) -> HttpServer {
     let has_missed = Arc::new(AtomicBool::new(false));

@@ -6,21 +6,21 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use jiff::SignedDuration;
 use serde_json::{Value, json};
-use serin::clock::SystemClock;
-use serin::cluster::simulated::PodBehaviour;
-use serin::ids::MetricValue;
-use serin::measure::SimulatedMetrics;
-use serin::measurement::request::MeasuredValue;
-use serin::reconcile::daemon::StopReason;
-use serin::reconcile::daemon::serve::DaemonProcess;
-use serin::settings::resolve::load;
-use serin::settings::{Environment, GivenSettings, SettingsUse};
-use serin::telemetry::Metrics;
-use serin::workload::AgentSide;
+use serin_base::ids::MetricValue;
+use serin_cluster::simulated::PodBehaviour;
+use serin_controller::reconcile::daemon::StopReason;
+use serin_controller::reconcile::daemon::serve::DaemonProcess;
+use serin_controller::settings::resolve::load;
+use serin_controller::settings::{Environment, GivenSettings, SettingsUse};
+use serin_controller::telemetry::Metrics;
+use serin_io::clock::SystemClock;
+use serin_measure::SimulatedMetrics;
+use serin_measurement::request::MeasuredValue;
+use serin_workload::AgentSide;
 
-use crate::support::git_clone::Clone;
-use crate::support::git_server::{GitServer, Protocol};
-use crate::support::process::scratch;
+use serin_test_support::git_clone::Clone;
+use serin_test_support::git_server::{GitServer, Protocol};
+use serin_test_support::process::scratch;
 
 /// The value of each variable, header and default. No page may have it.
 pub(super) const HIDDEN: &str = "hush-hush";

@@ -17,16 +17,16 @@ use serde_json::Value;
 use url::{Url, form_urlencoded};
 
 use super::shell_words;
-use crate::api::analysis::provider_text::parse_url;
-use crate::characters::plain;
 use crate::cli::common::conversations::{invalid, read_limited};
 use crate::cli::exit::Failure;
 use crate::cli::output::print_note;
-use crate::decision::edit::render_object;
-use crate::detection::{DerivedRequest, ExampleBody, ExampleRequest, names_credential};
-use crate::encoding::text_of;
-use crate::object::{Object, ObjectKey};
-use crate::text::some_of;
+use serin_api::analysis::provider_text::parse_url;
+use serin_base::characters::plain;
+use serin_base::encoding::text_of;
+use serin_base::object::{Object, ObjectKey};
+use serin_base::text::some_of;
+use serin_manifest::decision::edit::render_object;
+use serin_measure::detection::{DerivedRequest, ExampleBody, ExampleRequest, names_credential};
 
 const MAX_COMMAND_BYTES: usize = 256 * 1024;
 

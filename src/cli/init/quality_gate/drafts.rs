@@ -5,14 +5,9 @@ use std::time::Duration;
 use serde_json::json;
 
 use super::{QualityGateArgs, QualityGateSearch, check_address};
-use crate::api::analysis::conversation::{JudgeApi, JudgeModel};
 use crate::cli::common::conversations::{JUDGE_KEY, invalid, judge_model, read_prompt, secret};
 use crate::cli::exit::{ExitStatus, Failure, not_found, usage};
 use crate::cli::output::print_note;
-use crate::manifest::workload::prompt::prompts_of;
-use crate::measure::HttpMetricSource;
-use crate::measure::conversation::{Judge, JudgeSecret, MAX_PROMPT_BYTES};
-use crate::object::{Kind, Object, ObjectKey};
 use crate::setup::quality_gate::drafting::TestDrafter;
 use crate::setup::quality_gate::estimate::{CaseCount, GateEstimate};
 use crate::setup::quality_gate::manifests::{QuestionSet, own_object};
@@ -20,6 +15,11 @@ use crate::setup::quality_gate::passages::passages_of;
 use crate::setup::quality_gate::questions::{self, DraftedQuestion};
 use crate::setup::quality_gate::rule_file::{RuleCase, RuleFile};
 use crate::setup::quality_gate::rules;
+use serin_api::analysis::conversation::{JudgeApi, JudgeModel};
+use serin_base::object::{Kind, Object, ObjectKey};
+use serin_manifest::workload::prompt::prompts_of;
+use serin_measure::HttpMetricSource;
+use serin_measure::conversation::{Judge, JudgeSecret, MAX_PROMPT_BYTES};
 
 const PROMPT_HINT: &str = "describe the agent with --purpose, or name a file with --prompt";
 

@@ -18,18 +18,18 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use crate::api::analysis::provider_text::{parse_url, without_secrets};
 use crate::cli::common::conversations::invalid;
 use crate::cli::common::runtime::single_thread_runtime;
 use crate::cli::exit::{ExitStatus, Failure, not_found};
 use crate::cli::output::print_note;
-use crate::ids::AgentKey;
-use crate::measure::{HttpMetricSource, MetadataServices};
-use crate::object::Object;
 use crate::setup::quality_gate::QualityGate;
 use crate::setup::quality_gate::default_test::DefaultTest;
 use crate::setup::quality_gate::error_rate::{self, MAX_AGENT_NAME, POD_LABELS, RequestCounter};
 use crate::setup::quality_gate::rule_file::RuleFile;
+use serin_api::analysis::provider_text::{parse_url, without_secrets};
+use serin_base::ids::AgentKey;
+use serin_base::object::Object;
+use serin_measure::{HttpMetricSource, MetadataServices};
 
 pub(super) use protocol::RunningApp;
 pub(super) use trial::PendingTrial;

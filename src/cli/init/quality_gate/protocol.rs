@@ -10,7 +10,6 @@ use url::Url;
 
 use super::QualityGateSearch;
 use super::curl::CurlExample;
-use crate::api::analysis::provider_text::parse_url;
 use crate::cli::commit::is_confirmed;
 use crate::cli::common::app_pod::{AppPod, FORWARDING_RIGHTS, require_rights};
 use crate::cli::common::connect::{cluster_failure, connect, with_cluster_timeout};
@@ -18,13 +17,14 @@ use crate::cli::common::conversations::{CREDENTIALS_HINT, CredentialVariables, i
 use crate::cli::exit::{Failure, not_found, usage};
 use crate::cli::init::choice::choose;
 use crate::cli::output::print_note;
-use crate::cluster::ClusterReader as _;
-use crate::cluster::api_server::{ApiServer, Connection};
-use crate::detection::{ChoicePrompt, DetectedProtocol, Detection, DetectionError, MESSAGE};
-use crate::measure::Credentials;
-use crate::measure::conversation::AgentServer;
-use crate::object::{Kind, Object, ObjectKey, items};
 use crate::setup::quality_gate::manifests::without_tests;
+use serin_api::analysis::provider_text::parse_url;
+use serin_base::object::{Kind, Object, ObjectKey, items};
+use serin_cluster::ClusterReader as _;
+use serin_cluster::api_server::{ApiServer, Connection};
+use serin_measure::Credentials;
+use serin_measure::conversation::AgentServer;
+use serin_measure::detection::{ChoicePrompt, DetectedProtocol, Detection, DetectionError, MESSAGE};
 
 /// The end of the name of the Secret with the agent's credentials.
 const SECRET_SUFFIX: &str = "tests";

@@ -7,7 +7,7 @@ use std::sync::LazyLock;
 
 use regex::Regex;
 
-use crate::characters::LookAlike;
+use serin_base::characters::LookAlike;
 
 const VARIABLE: &str = r"\$\{\w+\}|\$[A-Za-z_]\w*|\$\(|`";
 

@@ -12,22 +12,22 @@ use tokio::runtime::Runtime;
 use super::QualityGateSearch;
 use super::drafts::{NewDrafts, judge_client};
 use super::protocol::StableAgent;
-use crate::api::analysis::conversation::TestCase;
 use crate::cli::commit::is_confirmed;
 use crate::cli::exit::{Failure, usage};
 use crate::cli::init::plan::update;
 use crate::cli::output::print_note;
-use crate::ids::AgentKey;
-use crate::measure::HttpMetricSource;
-use crate::measure::conversation::Respondent as _;
-use crate::object::{Kind, Object, ObjectKey, items};
 use crate::setup::files::{edit_object, file_with, plain_objects, yaml_files};
 use crate::setup::quality_gate::default_test::{DEFAULT_CASES, DefaultTest, trial_notes};
 use crate::setup::quality_gate::manifests::{QUESTIONS_KEY, questions_key, reads_tests_from, rules_key};
 use crate::setup::quality_gate::passages::quoted;
 use crate::setup::quality_gate::rehearsal::{MissedCase, Rehearsal, try_default_cases};
 use crate::setup::quality_gate::rule_file::RuleFile;
-use crate::text::counted;
+use serin_api::analysis::conversation::TestCase;
+use serin_base::ids::AgentKey;
+use serin_base::object::{Kind, Object, ObjectKey, items};
+use serin_base::text::counted;
+use serin_measure::HttpMetricSource;
+use serin_measure::conversation::Respondent as _;
 
 const NOT_TRIED: &str = "note: the drafts were not tried on the agent; try them with `serin eval`";
 

@@ -15,7 +15,7 @@ use super::frameworks::Framework;
 use super::gate::expect;
 use super::init::repository;
 use super::program::{in_clone, run};
-use crate::support::http_server::HttpServer;
+use serin_test_support::http_server::HttpServer;
 
 /// What a server of `servers.py` has.
 #[derive(Clone, Copy, PartialEq)]

@@ -11,7 +11,7 @@ use regex::Regex;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::support::http_server::HttpServer;
+use serin_test_support::http_server::HttpServer;
 
 static UUID: LazyLock<Regex> = LazyLock::new(|| Regex::new("[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}").unwrap());
 
@@ -76,7 +76,7 @@ pub(super) fn recorded(name: &str) -> HttpServer {
 }
 
 async fn forward(url: &str, mut parts: Parts, body: String) -> Exchange {
-    crate::support::certificates::install_provider();
+    serin_test_support::certificates::install_provider();
     let client = reqwest::Client::builder().no_proxy().build().unwrap();
     parts.headers.remove("host");
     let response = client

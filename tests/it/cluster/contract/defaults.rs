@@ -1,8 +1,8 @@
 //! Each field that has a default in a CRD of Serin.
 
 use serde_json::{Value, json};
-use serin::api::crds;
-use serin::object::{Kind, Object};
+use serin_api::crds;
+use serin_base::object::{Kind, Object};
 
 use super::Fixture;
 use super::objects::object;

@@ -2,7 +2,7 @@
 
 use super::objects::{condition, deployment, is_complete};
 use super::{Fixture, PODS_ANNOTATION, apply, create, until};
-use serin::object::FieldManager;
+use serin_base::object::FieldManager;
 
 pub(super) async fn a_deployment_becomes_available(fixture: &dyn Fixture) {
     let first = create(fixture, deployment(fixture, "a", 3, "one")).await;

@@ -17,8 +17,8 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use futures::future::BoxFuture;
 use serde_json::Value;
-use serin::cluster::{Cluster, ClusterError};
-use serin::object::{Apply, Expect, FieldManager, Kind, Object, ObjectKey, Part};
+use serin_base::object::{Apply, Expect, FieldManager, Kind, Object, ObjectKey, Part};
+use serin_cluster::{Cluster, ClusterError};
 
 /// Annotation of a pod template for the kubelet of the tests: `ready`, `never-ready`, or
 /// `ready-after: 2s`.

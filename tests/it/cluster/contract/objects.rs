@@ -1,7 +1,7 @@
 //! The objects of the cases.
 
 use serde_json::{Value, json};
-use serin::object::{Kind, Object, ObjectKey};
+use serin_base::object::{Kind, Object, ObjectKey};
 
 use super::{Fixture, PODS_ANNOTATION};
 

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use futures::StreamExt as _;
 use serde_json::json;
-use serin::cluster::ClusterError;
-use serin::object::{Apply, EventRecord, EventType, Expect, FieldManager, Kind, Object, ObjectKey, Part};
+use serin_base::object::{Apply, EventRecord, EventType, Expect, FieldManager, Kind, Object, ObjectKey, Part};
+use serin_cluster::ClusterError;
 
 use super::objects::{agent, config, key};
 use super::{Fixture, KINDS, apply, create};

@@ -6,15 +6,15 @@ use async_trait::async_trait;
 use kube::api::{DynamicObject, Patch, PatchParams};
 use kube::core::Request;
 use serde_json::Value;
-use serin::cluster::Cluster;
-use serin::cluster::api_server::{ApiServer, ApiServerOptions, Connection, WatchedKind};
-use serin::manifest::Namespaces;
-use serin::object::{Kind, ObjectKey};
+use serin_base::object::{Kind, ObjectKey};
+use serin_cluster::Cluster;
+use serin_cluster::api_server::{ApiServer, ApiServerOptions, Connection, WatchedKind};
+use serin_manifest::Namespaces;
 use tokio::time::Instant;
 
 use crate::cluster::contract::{CASES, Fixture, KINDS};
-use crate::support::POLL_INTERVAL;
-use crate::support::control_plane::{ControlPlane, User};
+use serin_test_support::POLL_INTERVAL;
+use serin_test_support::control_plane::{ControlPlane, User};
 
 /// How long one case may take on a machine with two cores that runs all cases at once.
 const PATIENCE: Duration = Duration::from_secs(120);

@@ -6,11 +6,11 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use async_trait::async_trait;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
-use serin::api::duration::parse_duration;
-use serin::clock::{Clock, SimulatedClock};
-use serin::cluster::Cluster;
-use serin::cluster::simulated::{PodBehaviour, SimulatedCluster};
-use serin::object::{Kind, ObjectKey};
+use serin_api::duration::parse_duration;
+use serin_base::object::{Kind, ObjectKey};
+use serin_cluster::Cluster;
+use serin_cluster::simulated::{PodBehaviour, SimulatedCluster};
+use serin_io::clock::{Clock, SimulatedClock};
 
 use super::{CASES, Fixture, PODS_ANNOTATION};
 

@@ -4,12 +4,12 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use serde_json::json;
-use serin::apply::ownership::SourceViews;
-use serin::apply::plan::plan_sync;
-use serin::apply::{Prune, owned_fields};
-use serin::ids::SourceName;
-use serin::object::{Apply, FieldManager, Kind, Object, Part};
-use serin::rollout::routing::owned_fields::RoutedFields;
+use serin_base::ids::SourceName;
+use serin_base::object::{Apply, FieldManager, Kind, Object, Part};
+use serin_engine::routing::owned_fields::RoutedFields;
+use serin_manifest::apply::ownership::SourceViews;
+use serin_manifest::apply::plan::plan_sync;
+use serin_manifest::apply::{Prune, owned_fields};
 
 use super::objects::{agent, all_kinds, config, full_deployment, is_complete, object};
 use super::{Fixture, apply_status, create, until};

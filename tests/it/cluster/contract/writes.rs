@@ -1,10 +1,10 @@
 //! Applies, patches and deletions.
 
 use serde_json::{Value, json};
-use serin::apply::take_ownership;
-use serin::cluster::ClusterError;
-use serin::ids::Uid;
-use serin::object::{Apply, Expect, FieldManager, Kind, MergePatch, Object, ObjectKey, Part};
+use serin_base::ids::Uid;
+use serin_base::object::{Apply, Expect, FieldManager, Kind, MergePatch, Object, ObjectKey, Part};
+use serin_cluster::ClusterError;
+use serin_manifest::apply::take_ownership;
 
 use super::objects::{agent, config, container, deployment, full_deployment, key};
 use super::{Fixture, apply, apply_status, create, until, until_gone};

@@ -10,10 +10,10 @@ use kube::api::PostParams;
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use serde_json::{Value, json};
 
-use crate::support::Patience;
-use crate::support::objects::Objects;
-use crate::support::pod_log::is_ready;
-use crate::support::process::{self, Running};
+use serin_test_support::Patience;
+use serin_test_support::objects::Objects;
+use serin_test_support::pod_log::is_ready;
+use serin_test_support::process::{self, Running};
 
 /// The image from `tests/it/containers/image`. It starts the faulty agent by default.
 pub(crate) const TOOLS_IMAGE: &str = "registry.example.com/tools:test";

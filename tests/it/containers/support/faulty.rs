@@ -6,7 +6,7 @@
 use serde_json::{Value, json};
 
 use super::cluster::{Namespace, TOOLS_IMAGE};
-use crate::support::site::AGENT;
+use serin_test_support::site::AGENT;
 
 /// A fault. Times are in seconds.
 #[derive(Clone, Copy, Debug)]

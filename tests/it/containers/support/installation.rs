@@ -12,10 +12,10 @@ use super::faulty::Agent;
 use super::outside::{GIT_PORT, Outside, Traffic, WEBHOOK_SECRET};
 use crate::cli::doctor::results;
 use crate::cli::program::{Output, serin_in};
-use crate::support::manifests::pack;
-use crate::support::pod_log::is_ready;
-use crate::support::site::{AGENT, AGENT_FILE, CANDIDATE};
-use crate::support::{foreign_crds, git_clone, helm};
+use serin_test_support::manifests::pack;
+use serin_test_support::pod_log::is_ready;
+use serin_test_support::site::{AGENT, AGENT_FILE, CANDIDATE};
+use serin_test_support::{foreign_crds, git_clone, helm};
 
 /// Selects the pods of Serin.
 const SERIN: &str = "--selector=app.kubernetes.io/name=serin";

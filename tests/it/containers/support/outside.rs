@@ -16,7 +16,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::cluster::{self, Namespace};
-use crate::support::site::AGENT;
+use serin_test_support::site::AGENT;
 
 const POD: &str = "outside";
 pub(crate) const GIT_PORT: u16 = 9418;

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::cluster::{Namespace, pod_spec};
-use crate::support::process;
+use serin_test_support::process;
 
 const POD: &str = "registry";
 

@@ -4,8 +4,8 @@ use serde_json::json;
 
 use super::cluster::{self, Forward};
 use super::installation::Installation;
-use crate::support::foreign_crds;
-use crate::support::mesh::client::MeshClient;
+use serin_test_support::foreign_crds;
+use serin_test_support::mesh::client::MeshClient;
 
 const API_VERSION: &str = "gateway.networking.k8s.io/v1";
 const POD: &str = "traefik";

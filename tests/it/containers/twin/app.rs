@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use serde_json::json;
 
 use crate::containers::support::cluster;
-use crate::support::site::{AGENT, CANDIDATE};
+use serin_test_support::site::{AGENT, CANDIDATE};
 
 pub(super) struct App {
     pub(super) namespace: String,

@@ -4,7 +4,7 @@ use super::comparison::Limit;
 use super::state::State;
 use super::twins::{FIRST, Pace, Twins};
 use crate::containers::support::outside::BROKEN_MODEL;
-use crate::support::site::AGENT;
+use serin_test_support::site::AGENT;
 
 #[tokio::test]
 #[ignore = "needs a node"]

@@ -5,7 +5,7 @@ use super::comparison::Limit;
 use super::state::State;
 use super::twins::{FIRST, Twins};
 use crate::cli::program::serin_in;
-use crate::support::site::AGENT;
+use serin_test_support::site::AGENT;
 
 #[tokio::test]
 #[ignore = "needs a node"]

@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 use super::twins::Twins;
 use crate::containers::support::cluster::Namespace;
 use crate::containers::support::outside::{CHAT, Question, read_answer};
-use crate::support::pod_log::is_ready;
-use crate::support::site::{AGENT, CANDIDATE};
+use serin_test_support::pod_log::is_ready;
+use serin_test_support::site::{AGENT, CANDIDATE};
 
 /// The state of the guarded app, with the builds that its pods run.
 #[derive(Clone, Copy, Debug)]

@@ -3,7 +3,7 @@
 use super::comparison::Limit;
 use super::state::State;
 use super::twins::{FIRST, Twins};
-use crate::support::site::AGENT;
+use serin_test_support::site::AGENT;
 
 const FIX: [(&str, &str); 2] = [("tag", "1.2.0"), ("storage", "0")];
 

@@ -14,7 +14,7 @@ use crate::containers::support::cluster::{self, Namespace};
 use crate::containers::support::installation::Installation;
 use crate::containers::support::registry::Registry;
 use crate::containers::support::with_one_case;
-use crate::support::site::AGENT;
+use serin_test_support::site::AGENT;
 
 const VALUES: &str = "assistant/values.yaml";
 const SERIN_VALUES: &str = ".serin-values.yaml";

@@ -1,0 +1,12 @@
+//! DESCRIPTION
+
+pub mod ids;
+pub mod chain;
+pub mod encoding;
+pub mod characters;
+pub mod spelling;
+pub mod text;
+pub mod object;
+pub mod packed;
+pub mod commit;
+pub mod defaults;

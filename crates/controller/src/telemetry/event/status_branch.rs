@@ -1,0 +1,10 @@
+//! The status branch.
+
+use tracing::debug;
+
+use serin_base::ids::{BranchName, CommitSha};
+
+/// `repo` has no credentials in it.
+pub fn pushed(repo: &str, branch: &BranchName, commit: &CommitSha, files: usize) {
+    debug!(repo, %branch, %commit, files, "pushed the status");
+}

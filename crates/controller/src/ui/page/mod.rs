@@ -1,0 +1,133 @@
+//! The pages, as pure functions of what was read and the time. `templates` has their HTML, in which
+//! askama escapes every value.
+//!
+//! All links are relative, so that a proxy can serve the pages below any path.
+
+mod agent;
+mod cases;
+mod diff;
+mod history;
+mod links;
+mod list;
+mod overview;
+mod plot;
+mod query;
+mod report;
+mod responses;
+#[cfg(test)]
+mod tests;
+mod timeline;
+
+use std::sync::Arc;
+
+use askama::Template;
+use jiff::Timestamp;
+
+use serin_report::history::RolloutHistory;
+use serin_report::times::{absolute, distance};
+use serin_report::{AgentHealth, RolloutOutcome};
+
+pub use agent::{AgentDetails, AgentPage};
+pub use cases::CaseList;
+pub use history::{AgentPast, HistoryPage};
+pub use links::{RepositoryLinks, rollout_url};
+pub use list::ListPage;
+pub use overview::{AgentOverview, ListedAgent};
+pub use query::{ListQuery, Paging};
+pub use report::{MetricVerdict, ReportPage, ReportVerdict};
+pub use responses::ChangeTables;
+
+/// How many problems of sources are on top of a page.
+const MAX_WARNINGS: usize = 10;
+
+/// What each page has around its content.
+pub struct PageFrame {
+    /// The relative address of the list of agents, with a slash at its end.
+    pub root: String,
+    /// The name of the cluster or of the status branch.
+    pub place: String,
+    pub now: Timestamp,
+    /// `None`: the agents were never read.
+    pub overview: Option<Arc<AgentOverview>>,
+    /// Why the agents may be old.
+    pub outdated: Option<String>,
+}
+
+impl PageFrame {
+    fn warnings(&self) -> Vec<String> {
+        let all = self.overview.as_ref().map_or(&[][..], |overview| &overview.warnings);
+        let more = all.len().checked_sub(MAX_WARNINGS).filter(|more| *more > 0);
+        all.iter().take(MAX_WARNINGS).cloned().chain(more.map(|more| format!("and {more} more"))).collect()
+    }
+
+    /// The status branch that the agents are from, and its last commit.
+    fn written(&self) -> Option<(&str, ShownTime)> {
+        let (branch, at) = self.overview.as_ref()?.written.as_ref()?;
+        Some((branch.as_str(), self.time(at)))
+    }
+
+    fn time(&self, at: &Timestamp) -> ShownTime {
+        ShownTime { at: *at, absolute: absolute(*at), relative: distance(*at, self.now) }
+    }
+}
+
+/// A time, as a clock shows it and from now.
+struct ShownTime {
+    at: Timestamp,
+    absolute: String,
+    relative: String,
+}
+
+/// A state. Its `look` is both a colour and an icon, so that nobody depends on the colour.
+#[derive(Clone, Copy)]
+struct StateBadge {
+    look: &'static str,
+    label: &'static str,
+}
+
+impl StateBadge {
+    fn of_health(health: AgentHealth) -> Self {
+        let (look, label) = match health {
+            AgentHealth::Healthy => ("good", "Healthy"),
+            AgentHealth::Progressing => ("busy", "Progressing"),
+            AgentHealth::Paused => ("pause", "Paused"),
+            AgentHealth::Degraded => ("alert", "Degraded"),
+            AgentHealth::Invalid => ("bad", "Invalid"),
+        };
+        Self { look, label }
+    }
+
+    fn of_rollout(rollout: &RolloutHistory) -> Self {
+        let (look, label) = match rollout.outcome {
+            None => ("busy", "In progress"),
+            Some(RolloutOutcome::Promoted) if rollout.revert.is_some() => ("back", "Promoted, then reverted"),
+            Some(RolloutOutcome::Promoted) => ("good", "Promoted"),
+            Some(outcome @ RolloutOutcome::RolledBack) if outcome.is_replacement(rollout.reason.as_deref()) => {
+                ("skip", "Replaced")
+            }
+            Some(RolloutOutcome::RolledBack) if rollout.in_place => ("alert", "Rejected"),
+            Some(RolloutOutcome::RolledBack) => ("back", "Rolled back"),
+            Some(RolloutOutcome::Restarted) => ("skip", "Restarted"),
+            Some(RolloutOutcome::AgentDeleted) => ("skip", "Agent deleted"),
+        };
+        Self { look, label }
+    }
+}
+
+/// Why a rollout was rolled back, or what was not checked before its promotion.
+fn cause(rollout: &RolloutHistory) -> String {
+    match (&rollout.reason, rollout.cause()) {
+        (Some(reason), "") => reason.clone(),
+        (Some(reason), cause) => format!("{cause} ({reason})"),
+        (None, gaps) => gaps.to_owned(),
+    }
+}
+
+/// A request that has no view.
+#[derive(Template)]
+#[template(path = "error.html")]
+pub struct ErrorPage<'a> {
+    pub frame: &'a PageFrame,
+    pub title: &'a str,
+    pub message: String,
+}

@@ -1,0 +1,266 @@
+//! How far the tool of a followed Deployment has come with each recent commit, and what stops it.
+//! `follow/delivery` decides each field.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use super::candidates::RejectedCandidate;
+use super::followed::DeployRecord;
+use super::recorded::RolloutState;
+use serin_api::deploy_tool::ProblemState;
+use serin_api::names::REVISION_ANNOTATION;
+use serin_api::version::Version;
+use serin_api::workload::ReleaseStamp;
+use serin_base::defaults::is_default;
+use serin_base::ids::{CommitSha, Digest, RolloutId};
+
+/// `status.followed.delivery` of an AgentRollout.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct DeliveryRecord {
+    /// Empty until the second change or version. Read it with [`DeployRecord::change_log`].
+    #[serde(skip_serializing_if = "is_default")]
+    pub log: Vec<TrackedChange>,
+    /// The commits outside of `revertPaths` with which the last versions have come, or that a
+    /// pipeline has named. Newest first.
+    #[serde(skip_serializing_if = "is_default")]
+    pub other_commits: Vec<TrackedChange>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub promotion: Option<UnfinishedPromotion>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub problem: Option<ToolProblem>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub partial: Option<PartialRelease>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub correction: Option<WaitingCorrection>,
+    /// Names the parameter overrides that have made the version, unless it is stable.
+    #[serde(skip_serializing_if = "is_default")]
+    pub overrides: Option<String>,
+    /// The stamps of the versions whose templates the state may lose, such as rejected ones. For
+    /// stable, the last stamp that the Deployment has had with it.
+    #[serde(skip_serializing_if = "is_default")]
+    pub stamps: BTreeMap<Digest, ReleaseStamp>,
+}
+
+/// A commit to `revertPaths`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct TrackedChange {
+    pub commit: CommitSha,
+    #[serde(flatten)]
+    pub state: ChangeState,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "state")]
+pub enum ChangeState {
+    /// It is not known to be deployed.
+    Pushed,
+    /// The same, and a later commit has changed each of its values again, or has followed its
+    /// failed deployment.
+    Overwritten { by: CommitSha },
+    /// The live version has it. Ends when the Deployment gets another version.
+    Deployed,
+    /// Stable has run it.
+    Released,
+    /// Its version was rejected or withdrawn.
+    RolledBack { version: Digest },
+    /// Another release has come before its verdict.
+    Replaced,
+}
+
+/// A promotion that is still running although the Deployment has the next version.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UnfinishedPromotion {
+    pub version: Digest,
+    /// The logs list them as `Released`, but they have no verdict until the promotion ends.
+    pub commits: BTreeSet<CommitSha>,
+}
+
+/// Why the tool has not deployed a commit.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ToolProblem {
+    /// The Application, Kustomization or HelmRelease.
+    pub reporter: String,
+    pub reason: String,
+    pub state: ProblemState,
+    /// `None`: the agent has no `revertPaths`, or the release came without a commit.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub commit: Option<CommitSha>,
+    pub since: Timestamp,
+}
+
+/// The tool has applied only some objects of a version, so the record keeps the previous one.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PartialRelease {
+    pub since: Timestamp,
+    /// When Serin tests what the cluster has. `None`: the tool is failing, so no rest is coming.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub until: Option<Timestamp>,
+}
+
+/// A commit that changes the candidate again, and that the tool cannot apply while it waits for the
+/// verdict.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WaitingCorrection {
+    pub commit: CommitSha,
+    /// When the rollout goes on without it.
+    pub until: Timestamp,
+}
+
+impl TrackedChange {
+    pub fn is_undeployed(&self) -> bool {
+        matches!(self.state, ChangeState::Pushed | ChangeState::Overwritten { .. })
+    }
+}
+
+impl fmt::Display for ToolProblem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { reporter, reason, .. } = self;
+        let what = self.commit.as_ref().map_or("the release".to_owned(), |commit| format!("commit {}", commit.short()));
+        match self.state {
+            ProblemState::Paused => write!(f, "{reporter} has not deployed {what} yet ({reason})"),
+            ProblemState::Retrying => write!(f, "{reporter} reports {reason}, and has not finished deploying {what}"),
+            ProblemState::Failed => {
+                write!(f, "{reporter} has failed to deploy {what} ({reason}); `kubectl describe` shows its error")
+            }
+        }
+    }
+}
+
+impl DeployRecord {
+    /// The recent commits to `revertPaths`, newest first.
+    pub fn change_log(&self) -> Vec<TrackedChange> {
+        match &self.changes.pushed {
+            Some(commit) if self.delivery.log.is_empty() => {
+                let state = if self.is_deployed(commit) { ChangeState::Deployed } else { ChangeState::Pushed };
+                vec![TrackedChange { commit: commit.clone(), state }]
+            }
+            Some(_) | None => self.delivery.log.clone(),
+        }
+    }
+
+    /// A `version` as the Deployment last had it. A commit that has only changed the stamp since is
+    /// no suspect for a later failure.
+    pub fn with_last_stamp(&self, version: &Version, namespace: &str) -> Version {
+        match self.delivery.stamps.get(&version.digest(namespace)) {
+            Some(stamp) => version.with_pod_template(|template| stamp.write_to(template)),
+            None => version.clone(),
+        }
+    }
+
+    /// Whether this `change` has brought the live version.
+    pub fn is_made_by(&self, change: &CommitSha) -> bool {
+        [self.commit(), self.deployed_revert()].contains(&Some(change))
+    }
+
+    /// Whether there is evidence that the tool has deployed this very `change`.
+    pub fn is_deployed(&self, change: &CommitSha) -> bool {
+        self.is_made_by(change) || self.changes.applied.as_ref() == Some(change)
+    }
+
+    /// Whether a `change` belongs to an [`UnfinishedPromotion`].
+    pub fn is_being_promoted(&self, change: &CommitSha) -> bool {
+        self.delivery.promotion.as_ref().is_some_and(|promotion| promotion.commits.contains(change))
+    }
+
+    /// The version with which a `change` was rejected or withdrawn.
+    pub fn rolled_back_version(&self, change: &CommitSha) -> Option<&Digest> {
+        let logged = self.delivery.log.iter().find(|logged| logged.commit == *change)?;
+        let ChangeState::RolledBack { version } = &logged.state else { return None };
+        Some(version)
+    }
+
+    /// Whether the tool has deployed, or has failed to deploy, a later commit than the `rejected`
+    /// version and its revert.
+    pub fn has_moved_on_from(&self, rejected: &Digest) -> bool {
+        let has_rejected = self.digest() == Some(rejected);
+        let is_later = |change: &TrackedChange| match &change.state {
+            ChangeState::Deployed => !has_rejected && self.deployed_revert() != Some(&change.commit),
+            ChangeState::Pushed | ChangeState::Overwritten { .. } => {
+                self.problem_of(&change.commit).is_some_and(|problem| problem.state != ProblemState::Paused)
+            }
+            ChangeState::RolledBack { version } => version != rejected,
+            ChangeState::Released | ChangeState::Replaced => false,
+        };
+        let is_rejected = |change: &TrackedChange| match &change.state {
+            ChangeState::RolledBack { version } => version == rejected,
+            state => has_rejected && *state == ChangeState::Deployed,
+        };
+        let has_later = |log: &[TrackedChange]| {
+            log.iter().position(is_rejected).is_some_and(|index| log[..index].iter().any(is_later))
+        };
+        // The tool can deploy Serin's revert together with any later commit.
+        has_later(&self.change_log()) || self.deployed_revert().is_none() && has_later(&self.delivery.other_commits)
+    }
+
+    /// Whether the tool or the pipeline has reported a commit that it has deployed.
+    pub fn can_confirm_commits(&self) -> bool {
+        self.changes.applied.is_some() || self.revision().is_some()
+    }
+
+    /// What Serin waits for until it counts a change as deployed.
+    pub fn awaited_evidence(&self, change: &CommitSha) -> String {
+        if self.changes.overtaken.contains(change) {
+            return "waiting for your tool to report a chart or an artifact that has the commit".to_owned();
+        }
+        let why = self.changes.unconfirmed.as_ref().map(|why| format!(": {why}"));
+        if self.is_reverted() || why.is_some() || self.can_confirm_commits() {
+            return format!("waiting for your tool to deploy the commit{}", why.unwrap_or_default());
+        }
+        let kind = self.mode.words().workload;
+        let appeared_at = self.version.as_ref().and_then(|version| version.appeared_at.as_ref());
+        if appeared_at == Some(change) && self.commit().is_none() {
+            return format!(
+                "the pods have changed, but Serin cannot tell whether they have the commit; \
+                 name the deployed commit in the annotation {REVISION_ANNOTATION} of the {kind}"
+            );
+        }
+        format!("waiting for the commit to change the pods, or for the annotation {REVISION_ANNOTATION} on the {kind}")
+    }
+
+    /// What keeps the tool from deploying a `change`. That can be an error in a later commit.
+    pub fn problem_of(&self, change: &CommitSha) -> Option<&ToolProblem> {
+        let problem = self.delivery.problem.as_ref()?;
+        let failed = problem.commit.as_ref()?;
+        let mut earlier = self.change_log().into_iter().skip_while(|logged| logged.commit != *failed);
+        (failed == change || earlier.any(|logged| logged.commit == *change && logged.is_undeployed()))
+            .then_some(problem)
+    }
+}
+
+impl RolloutState {
+    /// Whether the followed Deployment has the last proven version. Unlike `stable`, that is also
+    /// on the status branch.
+    pub fn is_stable_deployed(&self, namespace: &str) -> bool {
+        let deployed = self.followed.as_ref().and_then(|record| record.digest());
+        self.last_proven().is_some_and(|stable| deployed == Some(&stable.digest(namespace)))
+    }
+
+    /// In place, the rejection of a version that the workload has lost, but that git still has, as
+    /// after `helm rollback`.
+    pub fn unreverted_rejection(&self) -> Option<&RejectedCandidate> {
+        let record = self.followed.as_ref().filter(|record| !record.mode.runs_pods())?;
+        let last = record.change_log().into_iter().next()?;
+        let rejected = self.rejection(record.rolled_back_version(&last.commit)?)?;
+        // A release from outside of `revertPaths` can be the first one that is known to have it.
+        let is_of_version = |other: &TrackedChange| other.state == last.state;
+        let has_other_cause =
+            rejected.candidate.commit.is_none() && record.delivery.other_commits.iter().any(is_of_version);
+        (!has_other_cause).then_some(rejected)
+    }
+
+    /// Whether the prepared revert of a `rollout` can still help, although the workload has another
+    /// version. It can end an outage until that version has a verdict.
+    pub fn needs_revert_in_place(&self, rollout: &RolloutId) -> bool {
+        let awaits_verdict = !self.mode().runs_pods() && self.active.is_some();
+        awaits_verdict || self.unreverted_rejection().is_some_and(|rejected| rejected.rollout == *rollout)
+    }
+
+    pub fn delivery(&self) -> Option<&DeliveryRecord> {
+        self.followed.as_ref().map(|record| &record.delivery)
+    }
+}

@@ -1,0 +1,71 @@
+//! What the status says about the commits that the tool of a followed Deployment has to deploy.
+
+use jiff::SignedDuration;
+
+use super::problem::StatusProblem;
+use super::release_check;
+use super::verdict::{ReleaseFinding, VerdictCause};
+use crate::input::context::AgentContext;
+use crate::rules::holds::wait_for_correction;
+use crate::rules::outcome::Transition;
+use crate::state::delivery::{ChangeState, ToolProblem, TrackedChange};
+use crate::state::recorded::RolloutState;
+use serin_api::conditions::Reason;
+use serin_api::deploy_tool::ProblemState;
+use serin_api::duration::after;
+
+/// How long a tool may retry until the agent counts as degraded.
+const RETRY_DEADLINE: SignedDuration = SignedDuration::from_mins(10);
+
+/// The error of the tool, if it needs a person.
+pub(super) fn failure(agent: &AgentContext<'_>, state: &RolloutState) -> Option<StatusProblem> {
+    let problem = state.delivery()?.problem.as_ref()?;
+    let needs_person = match problem.state {
+        ProblemState::Paused => false,
+        ProblemState::Retrying => agent.now >= after(problem.since, RETRY_DEADLINE),
+        ProblemState::Failed => true,
+    };
+    needs_person.then(|| StatusProblem::new(Reason::DeployFailed, describe(state, problem)))
+}
+
+/// The message for a `problem`. If the tool has rolled the commit back before a verdict, Serin has
+/// prepared no revert, so the message includes the command.
+pub(super) fn describe(state: &RolloutState, problem: &ToolProblem) -> String {
+    let last = state.followed.as_ref().and_then(|record| record.change_log().into_iter().next());
+    match last {
+        Some(TrackedChange { commit, state: ChangeState::RolledBack { version } })
+            if problem.commit.as_ref() == Some(&commit) && state.rejection(&version).is_none() =>
+        {
+            let revert = release_check::revert_command(&commit);
+            format!("{problem}; despite the rollback, git still has that commit, so fix it, or run `{revert}`")
+        }
+        Some(_) | None => problem.to_string(),
+    }
+}
+
+/// What is known about a partial release.
+pub(super) fn partial(agent: &AgentContext<'_>, state: &RolloutState) -> Option<ReleaseFinding> {
+    let delivery = state.delivery().filter(|delivery| delivery.partial.is_some())?;
+    let tool = agent.world.other_tool.as_ref()?.tool_name();
+    Some(match &delivery.problem {
+        Some(problem) if problem.state == ProblemState::Failed => ReleaseFinding::new(
+            VerdictCause::DeployFailed,
+            format!("{problem}; Serin does not test the part that is applied"),
+        ),
+        Some(problem) => ReleaseFinding::new(VerdictCause::PartlyApplied, problem.to_string()),
+        None => ReleaseFinding::new(
+            VerdictCause::PartlyApplied,
+            format!("waiting for {tool} to apply the rest of the release"),
+        ),
+    })
+}
+
+/// The sentence for the message of the agent.
+pub(super) fn note(agent: &AgentContext<'_>, next: &Transition) -> Option<String> {
+    let state = &next.state;
+    let correction = wait_for_correction(agent, state).filter(|reason| next.waiting.as_ref() != Some(reason));
+    partial(agent, state)
+        .map(|finding| finding.message)
+        .or_else(|| Some(describe(state, state.delivery()?.problem.as_ref()?)))
+        .or_else(|| correction.as_ref().map(ToString::to_string))
+}

@@ -1,0 +1,6 @@
+//! DESCRIPTION
+
+pub mod clock;
+pub mod tls;
+pub mod http;
+pub mod forwarding;

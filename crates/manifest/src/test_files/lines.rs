@@ -1,0 +1,207 @@
+//! Files with one test in each line: JSON Lines, which can have recorded conversations, and text
+//! with questions.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
+
+use regex::Regex;
+use serde_json::{Value, json};
+
+use super::messages::Recording;
+use super::{file_text, has_ending, without_byte_order_mark};
+use crate::syntax::{CheckRule, Content, Diagnostic, Node, Position, parse_yaml_1_2};
+use serin_api::analysis::conversation::recorded::{USER_QUESTION, UserQuestion};
+use serin_api::analysis::conversation::{MAX_CASES, MAX_TEXT_BYTES};
+use serin_base::object::Object;
+use serin_base::text::some_of;
+
+/// The fields beside `messages` that Serin reads. In an export, others such as `description` and
+/// `request` have another meaning, and can contain users' text.
+const OWN_FIELDS: [&str; 3] = ["assert", "required", "confirm"];
+
+/// A key that only a file of tests has, in YAML or JSON.
+static TEST_KEY: LazyLock<Regex> =
+    LazyLock::new(|| Regex::new(r#"(?m)(^|\{)[ \t-]*"?(tests|turns|vars|assert)"?:"#).expect("a valid pattern"));
+
+/// Why a line does not become a case.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum SkipReason {
+    ToolCall,
+    Attachment,
+    NoText,
+    TooLong,
+    Duplicate,
+}
+
+impl SkipReason {
+    fn why(self) -> String {
+        match self {
+            Self::ToolCall => "the last answer called a tool".to_owned(),
+            Self::Attachment => "the user sent more than text".to_owned(),
+            Self::NoText => "a message of the user is missing or empty".to_owned(),
+            Self::TooLong => format!("a message has more than {} KiB", MAX_TEXT_BYTES / 1024),
+            Self::Duplicate => "an earlier line asks the same".to_owned(),
+        }
+    }
+
+    fn hint(self) -> &'static str {
+        match self {
+            Self::ToolCall => "if the tool is safe to call again, remove what follows the last message of the user",
+            Self::Attachment | Self::NoText => "write the user's text in `content`",
+            Self::TooLong => "shorten the message",
+            Self::Duplicate => "remove the line",
+        }
+    }
+}
+
+/// The tests of a file, and the lines that it skips.
+pub(super) struct LineFile<'a> {
+    key: &'a str,
+    tests: Vec<Node>,
+    /// The tests with a [`UserQuestion`], as JSON without their names.
+    questions: BTreeSet<String>,
+    skipped: BTreeMap<SkipReason, Vec<u32>>,
+}
+
+impl<'a> LineFile<'a> {
+    /// Reads the file `key`. `None`: it has another format.
+    pub(super) fn read(config_map: &Object, key: &'a str) -> Option<Result<Self, Diagnostic>> {
+        let text = file_text(config_map, key)?;
+        let mut file = Self { key, tests: Vec::new(), questions: BTreeSet::new(), skipped: BTreeMap::new() };
+        let is_text = has_ending(key, &[".txt"]);
+        let read = if has_ending(key, &[".jsonl"]) || is_text && starts_with_recording(text) {
+            filled_lines(text).try_for_each(|(at, line)| file.add_json(at, line))
+        } else if is_text && !is_yaml(config_map, text) {
+            // A carriage return alone also ends a line in some editors.
+            let text = text.replace("\r\n", "\n").replace('\r', "\n");
+            filled_lines(&text).try_for_each(|(at, line)| file.add_text(at, line))
+        } else {
+            return None;
+        };
+        Some(read.map(|()| file))
+    }
+
+    /// The list of its tests. Each has the position of its line.
+    pub(super) fn into_node(self) -> Result<Node, Diagnostic> {
+        if self.tests.is_empty()
+            && let Some((reason, lines)) = self.skipped.first_key_value()
+        {
+            let why = format!("all lines are skipped; in this line, {}", reason.why());
+            return Err(error(Position { line: lines[0], column: 1 }, why).hint(reason.hint()));
+        }
+        Ok(Node { at: Position::START, content: Content::List(self.tests) })
+    }
+
+    /// One note for each reason to skip lines.
+    pub(super) fn notes(&self) -> Vec<String> {
+        let note = |(reason, lines): (&SkipReason, &Vec<u32>)| {
+            let noun = if lines.len() == 1 { "line" } else { "lines" };
+            format!("{}: skipping {noun} {}, because {}", self.key, some_of(lines), reason.why())
+        };
+        self.skipped.iter().map(note).collect()
+    }
+
+    fn add_text(&mut self, at: Position, line: &str) -> Result<(), Diagnostic> {
+        // UTF-16 without a byte order mark can be valid UTF-8.
+        if line.contains('\0') {
+            return Err(error(at, "the line contains a NUL character").hint("save the file as UTF-8"));
+        }
+        let question = UserQuestion { message: line.trim().to_owned(), history: Vec::new(), is_recorded: false };
+        self.add_question(at, json!({}), &question)
+    }
+
+    fn add_json(&mut self, at: Position, line: &str) -> Result<(), Diagnostic> {
+        let hint = "write each object on one line, as `jq -c` does";
+        let value: Value =
+            serde_json::from_str(line).map_err(|_| error(at, "the line is not valid JSON").hint(hint))?;
+        let Some(messages) = value.get("messages") else {
+            self.tests.push(Node::of_value(value, at));
+            return Ok(());
+        };
+        let test = Value::from_iter(OWN_FIELDS.into_iter().filter_map(|name| Some((name, value.get(name)?.clone()))));
+        let recording = Recording::read(messages).map_err(|invalid| error(at, invalid.why).hint(invalid.hint))?;
+        match last_question(recording) {
+            Ok(question) => self.add_question(at, test, &question),
+            Err(reason) => self.skip(at, &test, reason),
+        }
+    }
+
+    fn add_question(&mut self, at: Position, mut test: Value, question: &UserQuestion) -> Result<(), Diagnostic> {
+        let mut messages = question.history.iter().map(|turn| &turn.message).chain([&question.message]);
+        if messages.any(|message| message.len() > MAX_TEXT_BYTES) {
+            return self.skip(at, &test, SkipReason::TooLong);
+        }
+        test[USER_QUESTION] = json!(question);
+        if !self.questions.insert(test.to_string()) {
+            return self.skip(at, &test, SkipReason::Duplicate);
+        }
+        if self.questions.len() > MAX_CASES {
+            let hint = format!("keep a sample, as `shuf -n {MAX_CASES}` does");
+            return Err(error(at, format!("must have at most {MAX_CASES} cases")).hint(hint));
+        }
+        // The default name is the message, and names reach statuses and commits.
+        test["description"] = format!("{}:{}", self.key, at.line).into();
+        self.tests.push(Node::of_value(test, at));
+        Ok(())
+    }
+
+    fn skip(&mut self, at: Position, test: &Value, reason: SkipReason) -> Result<(), Diagnostic> {
+        // A note is easy to miss, and the release would pass without the check.
+        let has_check = !test["assert"].is_null() || test["required"] == true;
+        if has_check && reason != SkipReason::Duplicate {
+            let why = format!("the line has `assert` or `required`, but cannot run, because {}", reason.why());
+            return Err(error(at, why).hint(reason.hint()));
+        }
+        self.skipped.entry(reason).or_default().push(at.line);
+        Ok(())
+    }
+}
+
+/// The last message of the user, with the turns before it.
+fn last_question(recording: Recording) -> Result<UserQuestion, SkipReason> {
+    let mut history = recording.turns;
+    let last = history.pop().ok_or(SkipReason::NoText)?;
+    if last.has_called_tool {
+        return Err(SkipReason::ToolCall);
+    }
+    if recording.has_attachment {
+        return Err(SkipReason::Attachment);
+    }
+    if history.iter().chain([&last]).any(|turn| turn.message.is_empty()) {
+        return Err(SkipReason::NoText);
+    }
+    Ok(UserQuestion { message: last.message, history, is_recorded: true })
+}
+
+/// As questions, the lines of a misnamed log would be repeated, including those with an action.
+fn starts_with_recording(text: &str) -> bool {
+    let first = filled_lines(text).next().and_then(|(_, line)| serde_json::from_str::<Value>(line).ok());
+    first.is_some_and(|first| first["messages"].is_array())
+}
+
+/// Whether a `.txt` file has tests in YAML, which is how earlier releases read each such file.
+fn is_yaml(config_map: &Object, text: &str) -> bool {
+    // A syntax error must not turn tests into questions that check nothing.
+    if TEST_KEY.is_match(text) {
+        return true;
+    }
+    let names_file = |path: &str| {
+        path.starts_with("file://") || path.rsplit('/').next().is_some_and(|key| file_text(config_map, key).is_some())
+    };
+    match parse_yaml_1_2(text).map(Node::into_value) {
+        Ok(Value::Array(items)) => items.iter().all(|item| item.is_object() || item.as_str().is_some_and(names_file)),
+        Ok(value) => value.is_null() || value.get("tests").is_some(),
+        Err(_) => false,
+    }
+}
+
+/// The lines that are not blank. Files that were concatenated can have several byte order marks.
+fn filled_lines(text: &str) -> impl Iterator<Item = (Position, &str)> {
+    let lines = (1..).zip(text.lines());
+    let lines = lines.map(|(line, text)| (Position { line, column: 1 }, without_byte_order_mark(text)));
+    lines.filter(|(_, text)| !text.trim().is_empty())
+}
+
+fn error(at: Position, why: impl Into<String>) -> Diagnostic {
+    Diagnostic::new(at, CheckRule::InvalidField, "", why)
+}

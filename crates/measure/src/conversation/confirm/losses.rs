@@ -1,0 +1,259 @@
+//! `compareResponses`: which losses the first tries suggest, and whether the repeats confirm one.
+//! Pure.
+//!
+//! A loss is decided as one case is, but by the tries of all cases together. So the cases that
+//! must not be repeated count too.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::case_record::CaseRecord;
+use super::ledger::TryLedger;
+use super::response_pair::{ResponsePair, SuspectedLoss, VersionResponse};
+use crate::conversation::TextDigest;
+use serin_api::analysis::confirm::{CaseFinding, CaseTries, MAX_TRIES};
+use serin_api::analysis::responses::{
+    ConfirmedLoss, Loss, LossClue, MIN_CASES, PartKind, RememberedResponses, ResponsePart,
+};
+use serin_measurement::response_changes::{ComparedResponses, ResponseChanges};
+
+/// Each loss gets the significance level of one case in a metric with this many cases.
+const SHARES_OF_RISK: usize = 20;
+
+/// A remembered response may have been a lucky one, and cannot be repeated. So a loss must show in
+/// all tries that one case can have, of which one may be a duplicate.
+const LEAD_IN_PLACE: u32 = MAX_TRIES - 1;
+
+/// A fence counts if one in so many cases has it. Models label rare code differently, such as `sh`
+/// and `bash`.
+const CASES_PER_FENCE: usize = 20;
+
+/// How many further losses a waiver covers.
+const MAX_OTHERS: usize = 16;
+
+pub(super) const SEES_LITTLE: &str = "both versions give one text to most messages, so `compareResponses` sees little; check the model, or add real questions";
+
+/// What `compareResponses` needs besides the tries.
+#[derive(Clone, Default)]
+pub struct ResponseRules {
+    pub waived: BTreeSet<Loss>,
+    /// In place, they take the place of stable.
+    pub remembered: Option<RememberedResponses>,
+}
+
+/// What the tries so far show.
+pub(super) enum LossStanding {
+    None,
+    /// The repeats of these cases decide it.
+    Open(SuspectedLoss, Vec<usize>),
+    Confirmed(SuspectedLoss),
+}
+
+impl TryLedger {
+    /// The first loss that is confirmed or still open. A later one may only follow from it.
+    pub(super) fn loss_standing(&self) -> LossStanding {
+        for suspected in self.suspected_losses() {
+            if self.confirms(&suspected) {
+                return LossStanding::Confirmed(suspected);
+            }
+            let mut open = Vec::from_iter(self.numbers_where(|record| self.can_confirm(&suspected, record)));
+            open.sort_by_key(|number| self.records[number].tries.len());
+            if !open.is_empty() && self.can_repeat_responses() {
+                return LossStanding::Open(suspected, open);
+            }
+        }
+        LossStanding::None
+    }
+
+    /// The loss with its counts, and the number of the case that is its example.
+    pub(super) fn confirmed_loss(&self, confirmed: &SuspectedLoss) -> Option<(ConfirmedLoss, usize)> {
+        let shows = |record: &&CaseRecord| record.example.as_ref().is_some_and(|it| confirmed.shows_in(&it.pair));
+        let examples = self.records.iter().filter(|(_, record)| shows(record));
+        // A quote has one turn.
+        let turns = |record: &CaseRecord| record.example.as_ref().map(|example| example.transcript.messages.len());
+        let (number, record) = examples.min_by_key(|(_, record)| turns(record))?;
+        let others = self.suspected_losses().into_iter().map(|suspected| suspected.loss);
+        let loss = ConfirmedLoss {
+            loss: confirmed.loss.clone(),
+            tries: self.shown(counts(confirmed, self.records.values())),
+            example: record.name.clone(),
+            others: others.filter(|other| *other != confirmed.loss).take(MAX_OTHERS).collect(),
+            clue: clue(confirmed, &self.first_responses()),
+        };
+        Some((loss, *number))
+    }
+
+    /// All tries of one case, including a duplicate, which can be its only one.
+    pub(super) fn counts_of_case(&self, suspected: &SuspectedLoss, record: &CaseRecord) -> CaseTries {
+        self.shown(count_tries(suspected, &record.responses))
+    }
+
+    /// A remembered response is no try.
+    fn shown(&self, counts: CaseTries) -> CaseTries {
+        if self.is_compared() { counts } else { CaseTries { candidate: counts.candidate, ..CaseTries::default() } }
+    }
+
+    fn suspected_losses(&self) -> Vec<SuspectedLoss> {
+        let Some(rules) = &self.response_rules else { return Vec::new() };
+        let first = self.first_responses();
+        let all = Vec::from_iter(self.records.values().flat_map(|record| &record.responses));
+        let tools = BTreeSet::from_iter(all.iter().flat_map(|pair| pair.unapproved_tools()));
+        let mut suspected = Vec::from_iter(tools.into_iter().map(|it| SuspectedLoss::new(Loss::Approval(it.clone()))));
+        suspected.extend(one_text(&first));
+        suspected.extend(cut_off(&first));
+        suspected.extend(lost_parts(&first, &all));
+        suspected.retain(|it| !rules.waived.contains(&it.loss));
+        suspected
+    }
+
+    fn confirms(&self, suspected: &SuspectedLoss) -> bool {
+        let counts = counts(suspected, self.records.values());
+        match suspected.loss {
+            Loss::Approval(_) => true,
+            Loss::OneText => counts.is_candidate_behind(SHARES_OF_RISK),
+            Loss::CutOff | Loss::Part(_) if self.is_compared() => counts.is_candidate_behind(SHARES_OF_RISK),
+            Loss::CutOff | Loss::Part(_) => counts.stable.passed >= counts.candidate.passed + LEAD_IN_PLACE,
+        }
+    }
+
+    /// Whether a further try of a case could add to the evidence.
+    fn can_confirm(&self, suspected: &SuspectedLoss, record: &CaseRecord) -> bool {
+        let finding = counts(suspected, [record]).finding(1);
+        record.has_tries_left()
+            && record.responses.iter().any(|pair| suspected.shows_in(pair))
+            && matches!(finding, CaseFinding::Undecided | CaseFinding::Broken)
+    }
+
+    fn can_repeat_responses(&self) -> bool {
+        self.is_compared() || self.is_remembered()
+    }
+
+    fn is_remembered(&self) -> bool {
+        self.response_rules.as_ref().is_some_and(|rules| rules.remembered.is_some())
+    }
+
+    /// Of the cases that both versions have answered.
+    fn first_responses(&self) -> Vec<&ResponsePair> {
+        self.records.values().filter_map(|record| record.responses.iter().find(|pair| pair.stable.is_some())).collect()
+    }
+
+    /// The cases in which the candidate has given a text that it gives in several cases, unlike
+    /// stable. An app can hide the errors of its vendor behind such a text.
+    pub(super) fn with_stock_text(&self) -> BTreeSet<usize> {
+        let own_texts = |record: &CaseRecord| {
+            let own =
+                record.responses.iter().filter(|it| it.stable.as_ref().is_none_or(|s| s.text != it.candidate.text));
+            BTreeSet::from_iter(own.filter_map(|pair| pair.candidate.long_text().cloned()))
+        };
+        let texts = Vec::from_iter(self.records.values().flat_map(own_texts));
+        let stock = frequent(texts.iter(), MIN_CASES);
+        self.numbers_where(|record| !own_texts(record).is_disjoint(&stock))
+    }
+
+    pub(super) fn has_one_text_on_both(&self) -> bool {
+        let first = self.first_responses();
+        majority_text(&first).is_some() && one_text(&first).is_none()
+    }
+
+    pub(super) fn response_changes(&self) -> Option<ResponseChanges> {
+        let cases = Vec::from_iter(self.first_responses().into_iter().filter_map(|pair| {
+            Some(ComparedResponses { candidate: &pair.candidate.traits, stable: &pair.stable.as_ref()?.traits })
+        }));
+        ResponseChanges::of(&cases, |part| part.is_guarded() || !self.is_remembered())
+    }
+
+    /// What a later release in place is compared with. `ids` has the ID of each case.
+    pub fn responses_to_remember(&self, ids: &[String]) -> RememberedResponses {
+        let first = BTreeMap::from_iter(
+            self.records.iter().filter_map(|(number, record)| Some((*number, &record.responses.first()?.candidate))),
+        );
+        let stock = canned_texts(&Vec::from_iter(first.values().copied()));
+        let mut remembered = RememberedResponses::default();
+        for (number, response) in first {
+            let mut traits = response.traits.clone();
+            traits.has_stock_text = response.has_text_in(&stock);
+            remembered.add(&ids[number], &traits);
+        }
+        remembered
+    }
+}
+
+/// The tries that are evidence.
+fn counts<'a>(suspected: &SuspectedLoss, records: impl IntoIterator<Item = &'a CaseRecord>) -> CaseTries {
+    count_tries(suspected, records.into_iter().flat_map(|record| &record.responses).filter(|pair| !pair.may_be_cached))
+}
+
+fn count_tries<'a>(suspected: &SuspectedLoss, pairs: impl IntoIterator<Item = &'a ResponsePair>) -> CaseTries {
+    let mut counts = CaseTries::default();
+    for tried in pairs.into_iter().filter_map(|pair| suspected.in_try(pair)) {
+        counts.candidate.add(tried.candidate_passes);
+        counts.stable.add(tried.stable_passes);
+    }
+    counts
+}
+
+/// The values that occur at least so many `times`.
+fn frequent<'a, T: Ord + Clone + 'a>(values: impl Iterator<Item = &'a T>, times: usize) -> BTreeSet<T> {
+    let mut counts: BTreeMap<&T, usize> = BTreeMap::new();
+    for value in values {
+        *counts.entry(value).or_default() += 1;
+    }
+    counts.into_iter().filter(|(_, count)| *count >= times).map(|(value, _)| value.clone()).collect()
+}
+
+/// The digest of the text that the candidate gives in most cases.
+fn majority_text(first: &[&ResponsePair]) -> Option<TextDigest> {
+    frequent(first.iter().filter_map(|pair| pair.candidate.long_text()), most_of(first.len())).pop_first()
+}
+
+fn most_of(cases: usize) -> usize {
+    MIN_CASES.max(cases / 2 + 1)
+}
+
+/// The digests of the texts that a good version gives regardless of the message.
+fn canned_texts(responses: &[&VersionResponse]) -> BTreeSet<TextDigest> {
+    let mut texts = frequent(responses.iter().filter_map(|response| response.long_text()), MIN_CASES);
+    texts.extend(frequent(responses.iter().flat_map(|response| &response.text), most_of(responses.len())));
+    texts
+}
+
+fn one_text(first: &[&ResponsePair]) -> Option<SuspectedLoss> {
+    let own = majority_text(first)?;
+    let mut stock_texts = canned_texts(&Vec::from_iter(first.iter().flat_map(|pair| &pair.stable)));
+    stock_texts.insert(own);
+    let suspected = SuspectedLoss { loss: Loss::OneText, stock_texts };
+    (first.iter().filter(|pair| suspected.shows_in(pair)).count() >= MIN_CASES).then_some(suspected)
+}
+
+/// If both versions reach their limit, chance decides in which cases.
+fn cut_off(first: &[&ResponsePair]) -> Option<SuspectedLoss> {
+    let of_candidate = first.iter().filter(|pair| pair.candidate.traits.is_cut_off).count();
+    let of_stable = first.iter().flat_map(|pair| &pair.stable).filter(|stable| stable.traits.is_cut_off).count();
+    (of_candidate > 2 * of_stable).then(|| SuspectedLoss::new(Loss::CutOff))
+}
+
+fn lost_parts(first: &[&ResponsePair], all: &[&ResponsePair]) -> Vec<SuspectedLoss> {
+    let complete = first.iter().filter(|pair| !pair.has_new_approval());
+    let of_stable = complete.flat_map(|pair| &pair.stable).flat_map(|stable| &stable.traits.parts);
+    let is_lost = |part: &ResponsePart| all.iter().all(|pair| !pair.candidate.traits.parts.contains(part));
+    let guarded = Vec::from_iter(of_stable.filter(|part| part.is_guarded()));
+    let mut lost = frequent(guarded.iter().copied(), MIN_CASES);
+    let common = frequent(guarded.into_iter(), first.len().div_ceil(CASES_PER_FENCE));
+    lost.retain(|part| is_lost(part) && (part.kind != PartKind::Fence || common.contains(part)));
+    lost.into_iter().map(|part| SuspectedLoss::new(Loss::Part(part))).collect()
+}
+
+fn clue(confirmed: &SuspectedLoss, first: &[&ResponsePair]) -> Option<LossClue> {
+    let Loss::Part(part) = &confirmed.loss else { return None };
+    let lacking = Vec::from_iter(first.iter().filter(|pair| confirmed.shows_in(pair)));
+    let texts = BTreeSet::from_iter(lacking.iter().map(|pair| pair.candidate.long_text()));
+    let is_new = |pair: &ResponsePair| pair.stable.as_ref().is_some_and(|stable| stable.text != pair.candidate.text);
+    let unfinished = lacking.iter().filter(|pair| pair.candidate.is_unfinished).count();
+    let is_in_text = matches!(part.kind, PartKind::Block | PartKind::Fence | PartKind::Json);
+    if texts.len() == 1 && !texts.contains(&None) && lacking.iter().any(|pair| is_new(pair)) {
+        Some(LossClue::OneText)
+    } else if is_in_text && 2 * unfinished > lacking.len() {
+        Some(LossClue::UnfinishedText)
+    } else {
+        None
+    }
+}

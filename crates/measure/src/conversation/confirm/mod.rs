@@ -1,0 +1,213 @@
+//! `conversation.confirm`: runs each case on both versions, and repeats it after a miss.
+//! Rollouts and `serin eval` share this code. `api/analysis/confirm.rs` has the statistics.
+//!
+//! | File | Contents |
+//! |---|---|
+//! | `tries` | sends the tries of one case |
+//! | `wording` | when repeats need a variation, to get past a cache |
+//! | `case_record` | what the tries of one case show |
+//! | `ledger` | which cases run next, and what all tries add up to |
+//! | `response_pair`, `losses`, `lost_cases` | `compareResponses`: one try, all tries, and the result |
+//! | `burst` | when missing answers get a second chance |
+//! | `load` | how many cases run at the same time |
+//! | `running` | the findings about a version that runs alone |
+//! | `sampling` | the samples of a `verdict`, after the repeats |
+
+mod burst;
+mod case_record;
+mod ledger;
+mod load;
+mod losses;
+mod lost_cases;
+mod response_pair;
+mod running;
+mod sampling;
+mod tries;
+mod wording;
+
+use futures::stream::FuturesUnordered;
+use futures::{StreamExt as _, future};
+use parking_lot::MutexGuard;
+
+use super::{
+    CaseResult, CaseRounds, CaseRunner, Comparison, FailedAnswers, FinishedConversations, MissingEvidence,
+    PairwiseTask, refusal_warning,
+};
+use crate::no_value::NoValue;
+use crate::{Observation, Places};
+use burst::OtherFindings;
+pub use burst::{ErrorBursts, OUTAGE_WAIT};
+pub use ledger::TryLedger;
+pub use load::LoadLimit;
+pub use losses::ResponseRules;
+pub use running::EarlierFailures;
+use serin_api::VerdictRule;
+use serin_api::analysis::conversation::TestCase;
+use serin_api::analysis::responses::Loss;
+use serin_base::text::inert;
+use serin_measurement::pairwise::PairwiseResult;
+
+/// Gets each try with the number of its case, and whether it is now the one to show for the case.
+pub type CaseObserver<'a> = &'a (dyn Fn(usize, CaseResult, bool) + Sync);
+
+/// Why a measurement has no result.
+#[derive(Debug, thiserror::Error)]
+pub enum ConfirmError {
+    #[error("{0}")]
+    StableDown(String),
+    /// The next attempt has to wait for [`OUTAGE_WAIT`].
+    #[error("{0}")]
+    Burst(String),
+    #[error(transparent)]
+    Other(#[from] NoValue),
+}
+
+impl From<String> for ConfirmError {
+    fn from(why: String) -> Self {
+        Self::Other(why.into())
+    }
+}
+
+/// One attempt at a measurement.
+pub struct ConfirmedRun<'a> {
+    pub runner: CaseRunner<'a>,
+    pub cases: &'a [TestCase],
+    /// How the IDs of its conversations begin.
+    pub id: &'a str,
+    /// Decides the order of `pairwise`, and the draws of a `verdict`.
+    pub seed: &'a str,
+    pub concurrency: usize,
+    pub verdict: Option<&'a VerdictRule>,
+    pub is_stable_optional: bool,
+    pub answers: FailedAnswers,
+    pub bursts: ErrorBursts,
+    /// The limit of a namespace, with its name.
+    pub places: Option<(&'a Places, &'a str)>,
+    pub finished: &'a FinishedConversations,
+    pub observer: Option<CaseObserver<'a>>,
+}
+
+impl ConfirmedRun<'_> {
+    /// Runs the tries that earlier attempts have left, and sums up all of them.
+    pub async fn measure(&self) -> Result<Observation, ConfirmError> {
+        let log = &self.finished.log;
+        let mut warnings = self.runner.prepare(log).await?;
+        self.ledger().begin_attempt(self.cases.len(), self.runner.stable.is_some());
+
+        // 1. The first tries. The judge reads only as many as the comparison needs.
+        let compared = match self.runner.pairwise() {
+            Some(task) => self.compare(task).await?,
+            None => Ok(None),
+        };
+        let has_lost = matches!(&compared, Ok(Some(result)) if result.is_worse());
+        if compared.is_ok() && !has_lost {
+            let untried = self.ledger().untried();
+            self.for_each(untried, |number| self.try_case(number, Comparison::OfAll)).await?;
+        }
+
+        // 2. The repeats. A crash interrupts all running cases, so after one they run alone.
+        loop {
+            let width = if log.listeners.has_crash() { 1 } else { self.width() };
+            let round = self.ledger().next_repeats(width, has_lost);
+            if round.is_empty() {
+                break;
+            }
+            self.for_each(round, |number| self.try_case(number, Comparison::OfAll)).await?;
+        }
+
+        // 3. The result. Only a pass needs further evidence.
+        let lost_comparison = self.runner.pairwise().filter(|_| has_lost);
+        self.pause_after_burst(OtherFindings { lost_comparison, throttling: log.refusals.excess() })?;
+        self.ledger().settle_losses()?;
+        let confirmation = self.ledger().confirmation(log.refusals.excess());
+        // The judge's opinion of an apology would distract from the cause.
+        let is_explained = confirmation.loss.as_ref().is_some_and(|confirmed| confirmed.loss == Loss::OneText);
+        let fails = has_lost || confirmation.fails() && !self.ledger().needs_stable(self.is_stable_optional);
+        if !fails {
+            self.ledger().check_caches()?;
+        }
+        let pairwise = match compared {
+            Err(missing) if !fails => return Err(self.ledger().lack_pairs(&missing)),
+            compared => compared.unwrap_or_default(),
+        };
+        if !fails {
+            self.ledger().check_evidence(self.is_stable_optional)?;
+        }
+        let mut observed = self.ledger().observation(confirmation, self.answers)?;
+        observed.details.pairwise = pairwise.filter(|_| !is_explained);
+        for number in 0..self.cases.len() {
+            let lost = self.ledger().lost_transcript(number);
+            lost.into_iter().for_each(|transcript| self.finished.missed.replace(number, transcript));
+        }
+        observed.details.transcripts = self.finished.missed.worst(self.answers, |number| self.ledger().case(number));
+        if !fails && let Some(rule) = self.verdict {
+            self.sample(rule, &mut observed.details).await?;
+        }
+        warnings.extend(refusal_warning(&self.ledger().pairs()));
+        observed.measured.warnings.splice(..0, warnings.iter().map(|warning| inert(warning)));
+        Ok(observed)
+    }
+
+    fn ledger(&self) -> MutexGuard<'_, TryLedger> {
+        self.finished.tries.lock()
+    }
+
+    fn width(&self) -> usize {
+        self.finished.load.lock().width(self.concurrency)
+    }
+
+    /// Ends the attempt if an outage could be the only reason to reject the candidate.
+    fn pause_after_burst(&self, others: OtherFindings<'_>) -> Result<(), ConfirmError> {
+        if self.bursts == ErrorBursts::Counted || self.ledger().needs_stable(self.is_stable_optional) {
+            return Ok(());
+        }
+        let Some(burst) = self.ledger().discard_burst(others) else { return Ok(()) };
+        self.finished.log.refusals.note_pause();
+        for number in burst.numbers {
+            self.finished.missed.forget(number);
+        }
+        Err(ConfirmError::Burst(burst.message))
+    }
+
+    /// Runs the first tries that the judge compares.
+    async fn compare(
+        &self,
+        task: PairwiseTask<'_>,
+    ) -> Result<Result<Option<PairwiseResult>, MissingEvidence>, NoValue> {
+        let rounds = CaseRounds::new(&Vec::from_iter(self.cases), task.settings.verdict, self.seed);
+        loop {
+            let pairs = self.ledger().pairs();
+            let round = rounds.next(|number| self.ledger().has_tried(number), &pairs);
+            if round.is_empty() {
+                let qualifications = &self.finished.log.qualifications;
+                let checked = task.check(&pairs, rounds.planned(), self.runner.judge, qualifications).await;
+                return Ok(task.result(&pairs, checked, self.is_stable_optional, self.answers));
+            }
+            self.for_each(round, |number| self.try_case(number, self.runner.comparison)).await?;
+        }
+    }
+
+    /// Runs `work` within the limits on concurrency. After an error, it starts no more.
+    async fn for_each<F>(&self, numbers: Vec<usize>, work: impl Fn(usize) -> F) -> Result<(), NoValue>
+    where
+        F: Future<Output = Result<(), NoValue>>,
+    {
+        let work = &work;
+        let run = |number| async move {
+            let _place =
+                future::OptionFuture::from(self.places.map(|(places, namespace)| places.take(namespace))).await;
+            work(number).await
+        };
+        let mut open = numbers.into_iter();
+        let mut running = FuturesUnordered::new();
+        let mut result = Ok(());
+        loop {
+            if result.is_ok() {
+                let free = self.width().saturating_sub(running.len());
+                running.extend(open.by_ref().take(free).map(run));
+            }
+            let Some(ended) = running.next().await else { return result };
+            result = result.and(ended);
+        }
+    }
+}

@@ -1,0 +1,117 @@
+//! What both versions have responded in one try, and whether that shows a loss. Pure.
+
+use std::collections::BTreeSet;
+
+use crate::conversation::CaseResult;
+use crate::conversation::text_traits::{TextDigest, ends_within_sentence, traits_of};
+use serin_api::analysis::conversation::{Answer, TestCase};
+use serin_api::analysis::responses::{Loss, ResponseTraits};
+
+#[derive(Clone)]
+pub(super) struct VersionResponse {
+    pub(super) traits: ResponseTraits,
+    pub(super) text: Option<TextDigest>,
+    pub(super) is_unfinished: bool,
+}
+
+#[derive(Clone)]
+pub(super) struct ResponsePair {
+    pub(super) candidate: VersionResponse,
+    /// In place, that of the last good release. `None`: stable has not answered.
+    pub(super) stable: Option<VersionResponse>,
+    /// Whether it only repeats an earlier answer, which a cache would also do.
+    pub(super) may_be_cached: bool,
+}
+
+/// A loss that the first tries suggest.
+#[derive(Clone)]
+pub(super) struct SuspectedLoss {
+    pub(super) loss: Loss,
+    /// For [`Loss::OneText`], that text of the candidate, and the canned texts of stable.
+    pub(super) stock_texts: BTreeSet<TextDigest>,
+}
+
+/// Whether each version is free of a loss in one try.
+#[derive(Clone, Copy)]
+pub(super) struct LossTry {
+    pub(super) candidate_passes: bool,
+    pub(super) stable_passes: bool,
+}
+
+impl VersionResponse {
+    pub(super) fn has_text_in(&self, digests: &BTreeSet<TextDigest>) -> bool {
+        self.text.as_ref().is_some_and(|digest| digests.contains(digest))
+    }
+
+    /// Its text, unless that is too short to be an error message.
+    pub(super) fn long_text(&self) -> Option<&TextDigest> {
+        self.text.as_ref().filter(|digest| !digest.is_short)
+    }
+}
+
+impl ResponsePair {
+    /// `None`: the candidate has not answered.
+    pub(super) fn of(case: &TestCase, result: &CaseResult, remembered: Option<&ResponseTraits>) -> Option<Self> {
+        let message = &case.turns.last()?.message;
+        let response = |own: &[Answer], other: &[Answer]| VersionResponse {
+            traits: traits_of(own),
+            text: TextDigest::of(own, message, other),
+            is_unfinished: ends_within_sentence(own),
+        };
+        let of_candidate = &result.candidate.answers;
+        let of_stable = result.stable_attempt().filter(|attempt| attempt.is_answered()).map(|it| &it.answers[..]);
+        let remembered =
+            remembered.map(|traits| VersionResponse { traits: traits.clone(), text: None, is_unfinished: false });
+        let pair = Self {
+            candidate: response(of_candidate, of_stable.unwrap_or_default()),
+            stable: of_stable.map(|answers| response(answers, of_candidate)).or(remembered),
+            may_be_cached: false,
+        };
+        // A tool has run even if no text follows.
+        (result.candidate.is_answered() || pair.skips_approval()).then_some(pair)
+    }
+
+    /// Whether the candidate has stopped earlier than stable, so that its answer is not complete.
+    pub(super) fn has_new_approval(&self) -> bool {
+        let awaited = &self.candidate.traits.awaited;
+        self.stable.as_ref().is_some_and(|stable| awaited.iter().any(|tool| stable.traits.has_run(tool)))
+    }
+
+    pub(super) fn skips_approval(&self) -> bool {
+        self.unapproved_tools().next().is_some()
+    }
+
+    /// The tools that the candidate has run, while stable waits for approval.
+    pub(super) fn unapproved_tools(&self) -> impl Iterator<Item = &String> {
+        let awaited = self.stable.iter().flat_map(|stable| &stable.traits.awaited);
+        awaited.filter(|tool| self.candidate.traits.has_run(tool))
+    }
+}
+
+impl SuspectedLoss {
+    pub(super) fn new(loss: Loss) -> Self {
+        Self { loss, stock_texts: BTreeSet::new() }
+    }
+
+    /// `None`: the try says nothing about this loss.
+    pub(super) fn in_try(&self, pair: &ResponsePair) -> Option<LossTry> {
+        let stable = pair.stable.as_ref()?;
+        if matches!(self.loss, Loss::Part(_)) && pair.has_new_approval() {
+            return None;
+        }
+        let passes = |version: &VersionResponse| match &self.loss {
+            Loss::Approval(tool) => !version.traits.has_run(tool) || !stable.traits.awaited.contains(tool),
+            Loss::OneText => {
+                let is_stock = version.has_text_in(&self.stock_texts);
+                !is_stock && !version.traits.has_stock_text
+            }
+            Loss::CutOff => !version.traits.is_cut_off,
+            Loss::Part(part) => version.traits.parts.contains(part),
+        };
+        Some(LossTry { candidate_passes: passes(&pair.candidate), stable_passes: passes(stable) })
+    }
+
+    pub(super) fn shows_in(&self, pair: &ResponsePair) -> bool {
+        self.in_try(pair).is_some_and(|tried| tried.stable_passes && !tried.candidate_passes)
+    }
+}

@@ -1,0 +1,209 @@
+//! Notes what the documents of a response carry: tools, lists, fields, and the reason for its end.
+
+use std::collections::BTreeSet;
+
+use serde_json::{Map, Value, json};
+
+use super::approvals::{ADK_REQUEST, ApprovalRequests};
+use super::events::{CALL_FIELDS, StreamEvent, called_tools, types_of};
+use super::reasoning::is_reasoning;
+use serin_api::analysis::conversation::{Answer, TestTurn, TextReading};
+use serin_api::analysis::responses::{PartKind, ResponsePart, ResponseTraits};
+
+/// The text of a turn that only asks for approval, because an empty answer would fail.
+pub(super) const AWAITS_APPROVAL: &str = "(waits for approval)";
+
+/// A response can have IDs as keys, so the number of parts of each kind needs a limit.
+const MAX_OF_KIND: usize = 24;
+
+const MAX_NAME_BYTES: usize = 64;
+
+/// The fields that say why a model has stopped, and their values for a limit of tokens.
+const STOP_FIELDS: [&str; 7] =
+    ["finish_reason", "finishReason", "stop_reason", "stopReason", "done_reason", "incomplete_details", "errorCode"];
+const LIMITS: [&str; 5] =
+    ["length", "max_tokens", "max_output_tokens", "model_length", "model_context_window_exceeded"];
+
+/// The model chooses what is in these fields.
+const ARGUMENT_FIELDS: [&str; 5] = ["args", "arguments", "input", "parameters", "tool_args"];
+
+/// These lists have the answer itself. Another model's library may use a string instead.
+const ANSWER_LISTS: [&str; 4] = ["choices", "content", "parts", "tool_call_chunks"];
+
+/// A list with one of these names is known by the type of its object.
+const GENERIC_NAMES: [&str; 4] = ["data", "items", "output", "value"];
+
+/// The lists below a field with one of these words describe the run or its vendor.
+const DIAGNOSTIC_WORDS: [&str; 17] = [
+    "error",
+    "exception",
+    "failure",
+    "warning",
+    "log",
+    "logprob",
+    "debug",
+    "trace",
+    "usage",
+    "token",
+    "filter",
+    "safety",
+    "reasoning",
+    "thinking",
+    "invalid",
+    "metric",
+    "schema",
+];
+
+/// Does nothing unless the turn is compared.
+#[derive(Default)]
+pub(super) struct ContentsReader {
+    is_needed: bool,
+    traits: ResponseTraits,
+    has_stop_reason: bool,
+    approvals: ApprovalRequests,
+}
+
+impl ContentsReader {
+    pub(super) fn for_turn(turn: &TestTurn) -> Self {
+        Self { is_needed: turn.is_compared, ..Self::default() }
+    }
+
+    pub(super) fn add_event(&mut self, event: &StreamEvent) {
+        if !self.is_needed || event.is_thought() {
+            return;
+        }
+        for kind in event.types().filter(|kind| *kind != "message") {
+            add_part(&mut self.traits, PartKind::Event, kind);
+        }
+        self.add_tools(&event.called_tools());
+        self.walk(&event.with_name(), PartKind::List);
+        // AG-UI has the result of a tool as JSON in a string.
+        if event.is(&["TOOL_CALL_RESULT"])
+            && let Some(Ok(result)) = event.data["content"].as_str().map(serde_json::from_str::<Value>)
+        {
+            self.walk(&json!({"TOOL_CALL_RESULT": result}), PartKind::List);
+        }
+    }
+
+    pub(super) fn add_body(&mut self, body: &Value) {
+        if !self.is_needed {
+            return;
+        }
+        for (name, _) in body.as_object().into_iter().flatten().filter(|(_, value)| is_scalar_or_object(value)) {
+            add_part(&mut self.traits, PartKind::Field, name);
+        }
+        self.add_tools(&called_tools(body));
+        self.walk(body, PartKind::List);
+    }
+
+    /// Adds what it has read to the `answer`.
+    pub(super) fn finish(mut self, mut answer: Answer) -> Answer {
+        if !self.is_needed {
+            return answer;
+        }
+        self.add_tools(&Vec::from_iter(answer.tool_calls.iter().map(|call| call.name.clone())));
+        let tools = self.traits.parts.iter().filter(|part| part.kind == PartKind::Tool);
+        let awaited = self.approvals.awaited_tools(&BTreeSet::from_iter(tools.map(|part| part.name.as_str())));
+        self.add_tools(&Vec::from_iter(awaited.iter().cloned()));
+        self.traits.awaited = awaited.into_iter().filter(|tool| is_name(tool)).take(MAX_OF_KIND).collect();
+        if self.has_approval_request() && (answer.text.trim().is_empty() || answer.reading != TextReading::Clear) {
+            AWAITS_APPROVAL.clone_into(&mut answer.text);
+            answer.reading = TextReading::Clear;
+        }
+        Answer { traits: self.traits, has_stop_reason: self.has_stop_reason, ..answer }
+    }
+
+    pub(super) fn has_approval_request(&self) -> bool {
+        self.approvals.has_any()
+    }
+
+    fn add_tools(&mut self, names: &[String]) {
+        for name in names.iter().filter(|name| *name != ADK_REQUEST) {
+            add_part(&mut self.traits, PartKind::Tool, name);
+        }
+    }
+
+    /// The lists in a `value` count as parts of this `kind`.
+    fn walk(&mut self, value: &Value, kind: PartKind) {
+        match value {
+            Value::Array(items) => items.iter().for_each(|item| self.walk(item, kind)),
+            Value::Object(fields) if !is_reasoning(value) => {
+                self.approvals.add(value);
+                self.add_stop_reasons(fields);
+                for (name, inner) in fields.iter().filter(|(name, _)| !ARGUMENT_FIELDS.contains(&name.as_str())) {
+                    let own_type = types_of(value).next().filter(|_| GENERIC_NAMES.contains(&name.as_str()));
+                    let name = own_type.unwrap_or(name);
+                    let kind = if is_diagnostic(name) { PartKind::Field } else { kind };
+                    // Reports error flags at any depth, such as `tool_call_error`.
+                    if inner == true && is_diagnostic(name) {
+                        add_part(&mut self.traits, PartKind::Field, name);
+                    }
+                    self.add_list(name, inner, kind);
+                    self.walk(inner, kind);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn add_stop_reasons(&mut self, fields: &Map<String, Value>) {
+        // The Responses API leaves this field null unless the model has stopped early.
+        self.has_stop_reason |= fields.contains_key("incomplete_details");
+        for stop in STOP_FIELDS.iter().filter_map(|field| fields.get(*field)) {
+            // The Responses API and the AI SDK wrap the reason in an object.
+            let reason = [stop, &stop["reason"], &stop["unified"]].into_iter().find_map(Value::as_str);
+            let Some(reason) = reason.filter(|reason| !reason.is_empty()) else { continue };
+            self.has_stop_reason = true;
+            self.traits.is_cut_off |= LIMITS.iter().any(|limit| reason.eq_ignore_ascii_case(limit));
+        }
+    }
+
+    fn add_list(&mut self, name: &str, value: &Value, kind: PartKind) {
+        // Lists of numbers are embeddings or the IDs of tokens. Calls count by their tools.
+        let Some(items) = value.as_array().filter(|items| !items.iter().all(Value::is_number)) else { return };
+        let is_known = ANSWER_LISTS.contains(&name) || CALL_FIELDS.contains(&name);
+        if !is_known && add_part(&mut self.traits, kind, name) {
+            let sum = self.traits.items.entry(name.to_owned()).or_default();
+            *sum = sum.saturating_add(items.len() as u32);
+        }
+    }
+}
+
+/// Returns whether the `traits` now have the part.
+pub(super) fn add_part(traits: &mut ResponseTraits, kind: PartKind, name: &str) -> bool {
+    let part = ResponsePart::new(kind, name);
+    if is_name(name) && traits.parts.iter().filter(|known| known.kind == kind).count() < MAX_OF_KIND {
+        traits.parts.insert(part.clone());
+    }
+    traits.parts.contains(&part)
+}
+
+/// The state stores names, so a key that could be a user's text is none.
+fn is_name(text: &str) -> bool {
+    let is_allowed = |letter: char| letter.is_alphanumeric() || "_-.:/+".contains(letter);
+    (1..=MAX_NAME_BYTES).contains(&text.len()) && text.chars().all(is_allowed)
+}
+
+fn is_scalar_or_object(value: &Value) -> bool {
+    match value {
+        Value::Null | Value::Array(_) => false,
+        Value::String(text) => !text.is_empty(),
+        Value::Object(fields) => !fields.is_empty(),
+        Value::Bool(_) | Value::Number(_) => true,
+    }
+}
+
+/// Whether a name such as `validationErrors` has one of the [`DIAGNOSTIC_WORDS`].
+fn is_diagnostic(name: &str) -> bool {
+    let mut spaced = String::new();
+    let mut follows_lowercase = false;
+    for letter in name.chars() {
+        if follows_lowercase && letter.is_uppercase() {
+            spaced.push(' ');
+        }
+        follows_lowercase = letter.is_lowercase();
+        spaced.push(letter.to_ascii_lowercase());
+    }
+    let mut words = spaced.split(|letter: char| !letter.is_ascii_alphabetic());
+    words.any(|word| DIAGNOSTIC_WORDS.contains(&word.strip_suffix('s').unwrap_or(word)))
+}

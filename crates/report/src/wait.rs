@@ -1,0 +1,85 @@
+//! What a verdict means for both forms of `serin wait`.
+
+use super::applied::SourceRecord;
+use super::status::AgentStatus;
+use serin_api::workload::RolloutMode;
+use serin_base::ids::AgentKey;
+use serin_base::object::ObjectKey;
+use serin_engine::status::verdict::{ReleaseVerdict, VerdictCause, VerdictState};
+
+/// Where a change stands.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ChangeResult {
+    Pending(String),
+    Live(String),
+    /// It was live, but stable has another version now.
+    WasLive(String),
+    /// A newer commit has changed the same fields before it was live.
+    Replaced,
+    /// It was rolled back or refused, or its agent is degraded.
+    Failed(String),
+    /// It has failed, but still runs. A promotion, a rollback or a passing test can follow.
+    Kept(String),
+    /// Its manifest is refused. New settings or permissions can end that without another commit.
+    NotApplied(String),
+}
+
+impl ChangeResult {
+    pub fn not_applied(why: &str) -> Self {
+        Self::NotApplied(format!("not applied: {why}"))
+    }
+
+    pub fn is_failure(&self) -> bool {
+        matches!(self, Self::Failed(_) | Self::Kept(_) | Self::NotApplied(_))
+    }
+
+    pub fn is_open_or_failed(&self) -> bool {
+        self.is_failure() || matches!(self, Self::Pending(_))
+    }
+
+    /// `None`: Serin applies the manifest of this followed `agent`.
+    pub fn of_refusal(record: &SourceRecord, agent: &AgentKey, status: Option<&AgentStatus>) -> Option<Self> {
+        let refusal = status.and_then(|status| status.details.release.as_ref()?.refusal.clone());
+        refusal.map(Self::NotApplied).or_else(|| Self::of_refused(record, &ObjectKey::agent(agent)))
+    }
+
+    /// `None`: the `record` does not list the object as invalid or refused.
+    pub(super) fn of_refused(record: &SourceRecord, key: &ObjectKey) -> Option<Self> {
+        let refused = record.not_applied.iter().find(|it| it.object == key.to_string())?;
+        Some(Self::not_applied(if refused.message.is_empty() { "`serin diff` shows why" } else { &refused.message }))
+    }
+
+    /// The result for a `verdict`.
+    pub fn of(verdict: &ReleaseVerdict, seen: &WaitContext<'_>) -> Self {
+        match verdict.state {
+            VerdictState::Pending => Self::Pending(match (verdict.cause, seen.rollout) {
+                (VerdictCause::OnTrial | VerdictCause::Promoting, Some(progress)) => progress.to_owned(),
+                (VerdictCause::Queued, Some(progress)) => format!("{} ({progress})", verdict.message),
+                _ => verdict.message.clone(),
+            }),
+            VerdictState::Reverting => {
+                let action = seen.mode.words().revert_it;
+                Self::Pending(format!("the release has failed; waiting for Serin to {action}"))
+            }
+            VerdictState::Live => {
+                let mut sentences = vec![format!("live: {}", verdict.message)];
+                sentences.extend(seen.untested.map(str::to_owned));
+                sentences.extend(verdict.warnings.iter().map(|warning| format!("warning: {warning}")));
+                Self::Live(sentences.join("; "))
+            }
+            VerdictState::WasLive => Self::WasLive(verdict.text()),
+            VerdictState::Failed | VerdictState::NeedsPerson => Self::Failed(verdict.text()),
+            VerdictState::NotApplied => Self::NotApplied(verdict.text()),
+            VerdictState::Replaced => Self::Replaced,
+        }
+    }
+}
+
+/// What a wait adds to the words of a verdict. It never changes the exit code.
+pub struct WaitContext<'a> {
+    pub mode: RolloutMode,
+    /// The message of the rollout in progress.
+    pub rollout: Option<&'a str>,
+    /// Says that a live release had no test.
+    pub untested: Option<&'a str>,
+}

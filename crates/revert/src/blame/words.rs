@@ -1,0 +1,361 @@
+//! Tells by their words whether an edit in git shows in the pods.
+//!
+//! A chart can put a value anywhere into a longer string, as a tag into an image. The words of the
+//! value survive that.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, LazyLock};
+
+use regex::Regex;
+use serde_json::{Map, Value, json};
+
+use super::edits::{CommitEdit, FileChange, edits_between, edits_of_value, is_template};
+use serin_api::names::REVISION_ANNOTATION;
+use serin_api::version::content::{checksum_at, without_hash};
+use serin_api::version::{Version, WORKLOAD_IMAGE, WORKLOAD_TEMPLATE};
+use serin_base::ids::TreePath;
+use serin_base::object::Object;
+use serin_base::object::fields::changed_leaves;
+
+static COMMENT: LazyLock<Regex> =
+    LazyLock::new(|| Regex::new(r"(?m)(^|\s)#.*$|(?s)\{\{-? ?/\*.*?\*/ ?-?\}\}").expect("a valid pattern"));
+static HOST: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"://([a-z0-9-]+)").expect("a valid pattern"));
+static ACTION: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"(?s)\{\{.*?\}\}").expect("a valid pattern"));
+
+#[derive(Clone, Default)]
+struct WordChange {
+    lost: BTreeSet<String>,
+    gained: BTreeSet<String>,
+}
+
+impl WordChange {
+    fn between(old: &str, new: &str) -> Self {
+        let mut counts = BTreeMap::<String, i64>::new();
+        for (text, sign) in [(old, -1), (new, 1)] {
+            for word in words(text) {
+                *counts.entry(word).or_default() += sign;
+            }
+        }
+        counts.retain(|_, count| *count != 0);
+        if counts.is_empty() {
+            // Only the order or the punctuation differs.
+            return Self { lost: [words(old).join(" ")].into(), gained: [words(new).join(" ")].into() };
+        }
+        let mut change = Self::default();
+        for (word, count) in counts {
+            let side = if count < 0 { &mut change.lost } else { &mut change.gained };
+            side.insert(word);
+        }
+        change
+    }
+
+    /// The words of an edit, in the parts of its values that `rendered` keeps.
+    fn of_edit(edit: &CommitEdit, rendered: impl Fn(&str) -> String) -> Self {
+        let leaves = changed_leaves(&edit.old, &edit.new);
+        let text = |side: usize| Vec::from_iter(leaves.values().map(|texts| rendered(&texts[side]))).join("\n");
+        Self::between(&text(0), &text(1))
+    }
+
+    fn and(mut self, other: Self) -> Self {
+        self.lost.extend(other.lost);
+        self.gained.extend(other.gained);
+        self
+    }
+
+    fn all(&self) -> impl Iterator<Item = &String> {
+        self.lost.iter().chain(&self.gained)
+    }
+
+    fn shared_with(&self, other: &Self) -> usize {
+        let shared = self.lost.intersection(&other.lost).chain(self.gained.intersection(&other.gained));
+        shared.filter(|word| !word.is_empty()).count()
+    }
+
+    /// Whether this has all words that `other` adds. Removed words count only if it adds none,
+    /// because the added words may come from another repository.
+    fn covers(&self, other: &Self) -> bool {
+        if other.gained.is_empty() { other.lost.is_subset(&self.lost) } else { other.gained.is_subset(&self.gained) }
+    }
+}
+
+/// A version number is one word, without its `v`.
+fn words(text: &str) -> Vec<String> {
+    let text = text.replace("\\n", " ");
+    let all = text.split(|letter: char| !letter.is_alphanumeric() && letter != '.').map(|word| word.trim_matches('.'));
+    let is_number = |rest: &&str| rest.starts_with(|letter: char| letter.is_ascii_digit());
+    let all = all.map(|word| word.strip_prefix('v').filter(is_number).unwrap_or(word));
+    all.filter(|word| !word.is_empty()).map(str::to_owned).collect()
+}
+
+pub(super) fn is_common(word: &str) -> bool {
+    word.len() <= 2 || word == "true" || word == "false"
+}
+
+/// The same for `maxTokens`, `MAX_TOKENS` and `--max-tokens`.
+fn letters(text: &str) -> String {
+    text.to_lowercase().replace(|letter: char| !letter.is_alphanumeric(), "")
+}
+
+pub(super) fn without_comments(text: &str) -> String {
+    let text = COMMENT.replace_all(text, "");
+    Vec::from_iter(text.lines().map(str::trim_end).filter(|line| !line.is_empty())).join("\n")
+}
+
+/// One value that differs between two versions.
+struct LiveValue {
+    words: WordChange,
+    /// The [`letters`] of its path and of both texts.
+    letters: String,
+    /// Whether it changes with the content of a ConfigMap, as a checksum does.
+    is_derived: bool,
+    /// Whether it differs only because another value or the commit does.
+    is_consequence: bool,
+    /// Whether it is the image or in a ConfigMap, so that the subject of a revert names it.
+    is_in_subject: bool,
+    /// If it is a YAML or JSON file in a ConfigMap, the edits within that file.
+    edits: Vec<CommitEdit>,
+}
+
+impl LiveValue {
+    /// Whether these `edits` account for each word that it has gained or lost.
+    fn is_traced_to(&self, edits: &[&CommitEdit]) -> bool {
+        if self.has_only(edits) {
+            return true;
+        }
+        let mut known = WordChange::default();
+        let mut replaces_default = false;
+        for edit in edits {
+            let changed = WordChange::of_edit(edit, str::to_owned);
+            if self.words.all().all(|word| is_common(word)) && edit.is_scalar() && !self.has_name_of(edit) {
+                continue;
+            }
+            replaces_default |= edit.old.is_null() && changed.shared_with(&self.words) > 0;
+            // A chart can turn a key into the name of a variable.
+            let keys = BTreeSet::from_iter(edit.place.keys.iter().flat_map(|key| words(key)));
+            known = known.and(changed).and(WordChange { lost: keys.clone(), gained: keys });
+        }
+        self.words.gained.is_subset(&known.gained) && (replaces_default || self.words.lost.is_subset(&known.lost))
+    }
+
+    /// Whether it is a file, and each edit within it is one of these `edits`.
+    fn has_only(&self, edits: &[&CommitEdit]) -> bool {
+        !self.edits.is_empty() && self.edits.iter().all(|live| edits.iter().any(|edit| edit.contains(live)))
+    }
+
+    /// Whether it has the other words of an edited value, or else its key.
+    fn has_name_of(&self, edit: &CommitEdit) -> bool {
+        let mut names = words(edit.new.as_str().unwrap_or_default());
+        names.retain(|word| !is_common(word));
+        if names.is_empty() {
+            names.extend(edit.place.keys.iter().rfind(|key| !["enabled", "value"].contains(&key.as_str())).cloned());
+        }
+        names.iter().all(|name| self.letters.contains(&letters(name)))
+    }
+}
+
+/// The differences between two versions that the blamed edits do not account for.
+pub(super) struct UntracedChange<'a>(Vec<&'a LiveValue>);
+
+impl UntracedChange<'_> {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(super) fn is_touched_by(&self, edit: &CommitEdit) -> bool {
+        let changed = WordChange::of_edit(edit, str::to_owned);
+        self.0.iter().any(|value| value.words.shared_with(&changed) > 0)
+    }
+}
+
+/// What differs between two versions in the cluster. Its words can be secret.
+#[derive(Default)]
+pub struct LiveChange {
+    values: Vec<LiveValue>,
+    changed: WordChange,
+    /// All words of the changed values and of their keys, before and after.
+    context: WordChange,
+    /// The edits of the pod template.
+    edits: Vec<CommitEdit>,
+    /// The old and the new texts of the changed ConfigMap entries.
+    entries: Vec<FileChange<String>>,
+    /// The first label of each host in the URLs of the failed version.
+    pub(super) hosts: BTreeSet<String>,
+}
+
+impl LiveChange {
+    /// `config_maps` has the content of both versions.
+    pub fn between(stable: &Version, failed: &Version, config_maps: &[Arc<Object>]) -> Self {
+        let fields = |version: &Version| {
+            let items = version.content().into_iter().flat_map(|content| &content.items);
+            let data = Value::from_iter(items.filter_map(|item| {
+                let config_map = config_maps.iter().find(|config_map| item.is_in(config_map))?;
+                Some((without_hash(&item.name), config_map.at("/data")?.clone()))
+            }));
+            json!({"image": version.get(WORKLOAD_IMAGE), "template": version.get(WORKLOAD_TEMPLATE), "data": data})
+        };
+        let old = fields(stable);
+        let new = fields(failed);
+        let has_other_content = old["data"] != new["data"];
+        let mut change = Self { edits: edits_of_value(&old["template"], &new["template"]), ..Self::default() };
+        change.hosts = HOST.captures_iter(&new.to_string()).map(|found| found[1].to_owned()).collect();
+        let leaves = changed_leaves(&old, &new);
+        // Each edited ConfigMap accounts for one checksum. Any other may be that of a Secret.
+        let names = BTreeSet::from_iter(
+            [&old, &new].into_iter().filter_map(|side| side["data"].as_object()).flat_map(Map::keys),
+        );
+        let edited = names.into_iter().filter(|name| old["data"][name] != new["data"][name]).count();
+        let checksums = leaves.keys().filter(|path| is_config_checksum(path)).count();
+        for (path, [old, new]) in leaves {
+            let is_consequence = is_stamp(&path, &old, &new)
+                || has_other_content && is_config_map_name(&path)
+                || checksums <= edited && is_config_checksum(&path);
+            let with_keys =
+                |text: &str| BTreeSet::from_iter(words(&format!("{path} {} {text}", path.replace('.', " "))));
+            let words = WordChange::between(&old, &new);
+            let context = WordChange { lost: with_keys(&old), gained: with_keys(&new) };
+            change.context = change.context.and(context).and(words.clone());
+            change.changed = change.changed.and(words.clone());
+            let synonyms = if path.ends_with("image") { "imageTag newTag appVersion" } else { "" };
+            let letters = letters(&format!("{path}{synonyms}{old}{new}"));
+            let mut edits = Vec::new();
+            if path.starts_with("data.") {
+                edits = edits_of_entry(&old, &new);
+                change.entries.push(FileChange { before: old, after: new });
+            }
+            change.values.push(LiveValue {
+                words,
+                letters,
+                edits,
+                is_derived: has_other_content && (checksum_name(&path).is_some() || is_config_map_name(&path)),
+                is_consequence,
+                is_in_subject: !path.starts_with("template."),
+            });
+        }
+        change
+    }
+
+    /// How many changed words an `edit` accounts for. 0 if it has a word that the pods lack.
+    pub(super) fn overlap(&self, edit: &CommitEdit) -> usize {
+        let overlap = |words: WordChange| {
+            // A value that has moved to another repository also loses the words that the pods keep.
+            let lost = if edit.new.is_null() { &self.changed } else { &self.context };
+            let fits = words.lost.is_subset(&lost.lost) && words.gained.is_subset(&self.context.gained);
+            if fits && !self.is_coincidence(edit, &words) { words.shared_with(&self.changed) } else { 0 }
+        };
+        let by_words = overlap(WordChange::of_edit(edit, str::to_owned)).max(overlap(Self::literal_words(edit)));
+        // A renamed key or list item keeps the words of its value.
+        let mut live_edits = self.values.iter().flat_map(|value| &value.edits).chain(&self.edits);
+        by_words.max(live_edits.any(|live| edit.contains(live)).into())
+    }
+
+    /// Whether the edit of a template adds or removes only keys whose values differ in the pods.
+    pub(super) fn has_keys_of(&self, edit: &CommitEdit) -> bool {
+        let words = Self::literal_words(edit);
+        is_template(&edit.place.file)
+            && words.all().any(|word| !is_common(word))
+            && words.lost.is_subset(&self.context.lost)
+            && words.gained.is_subset(&self.context.gained)
+    }
+
+    /// Whether the changed values have all words that an `edit` adds in both versions.
+    pub(super) fn keeps_words_of(&self, edit: &CommitEdit) -> bool {
+        let added = WordChange::of_edit(edit, str::to_owned).gained;
+        added.is_subset(&self.context.lost) && added.is_subset(&self.context.gained)
+    }
+
+    /// Whether a file is a ConfigMap entry of the pods, both before and after its `change`.
+    pub(super) fn has_entry(&self, change: &FileChange) -> bool {
+        let is_same =
+            |file: Option<&[u8]>, entry: &str| file.unwrap_or_default().trim_ascii() == entry.as_bytes().trim_ascii();
+        self.entries.iter().any(|entry| {
+            is_same(change.before.as_deref(), &entry.before) && is_same(change.after.as_deref(), &entry.after)
+        })
+    }
+
+    /// Whether an `edit` changes a word that the pods change too, among any others.
+    pub(super) fn is_touched_by(&self, edit: &CommitEdit) -> bool {
+        let WordChange { lost, gained } = WordChange::of_edit(edit, str::to_owned);
+        lost.intersection(&self.changed.lost)
+            .chain(gained.intersection(&self.changed.gained))
+            .any(|word| !is_common(word))
+    }
+
+    /// The words of an edit without comments, and without the actions of a template.
+    fn literal_words(edit: &CommitEdit) -> WordChange {
+        WordChange::of_edit(edit, |text| {
+            let text = without_comments(text);
+            if is_template(&edit.place.file) { ACTION.replace_all(&text, " ").into_owned() } else { text }
+        })
+    }
+
+    /// Many settings are booleans or small numbers. Such a match also needs the rest of the value,
+    /// or else its key.
+    fn is_coincidence(&self, edit: &CommitEdit, changed: &WordChange) -> bool {
+        if !edit.is_scalar() || !changed.all().all(|word| is_common(word)) {
+            return false;
+        }
+        !self.values.iter().any(|value| value.words.shared_with(changed) > 0 && value.has_name_of(edit))
+    }
+
+    /// Whether these `edits` have all new words of one changed value, or all edits within it.
+    pub(super) fn is_explained_by<'a>(&self, edits: impl IntoIterator<Item = &'a CommitEdit>) -> bool {
+        let edits = Vec::from_iter(edits);
+        let words = edits.iter().map(|edit| WordChange::of_edit(edit, str::to_owned));
+        let words = words.fold(WordChange::default(), WordChange::and);
+        self.values.iter().any(|value| !value.is_derived && (words.covers(&value.words) || value.has_only(&edits)))
+    }
+
+    pub(super) fn without(&self, edits: &[CommitEdit]) -> UntracedChange<'_> {
+        let shown = Vec::from_iter(edits.iter().filter(|edit| self.overlap(edit) > 0));
+        let untraced = self.values.iter().filter(|value| !value.is_consequence && !value.is_traced_to(&shown));
+        UntracedChange(untraced.collect())
+    }
+
+    /// Whether these `edits` show in the changed image, and in each changed entry of a ConfigMap.
+    pub(super) fn has_subject_from(&self, edits: &[CommitEdit]) -> bool {
+        let shown = Vec::from_iter(edits.iter().map(|edit| WordChange::of_edit(edit, str::to_owned)));
+        let edits = Vec::from_iter(edits);
+        let mut named = self.values.iter().filter(|value| value.is_in_subject);
+        named.all(|value| value.has_only(&edits) || shown.iter().any(|words| words.shared_with(&value.words) > 0))
+    }
+}
+
+impl CommitEdit {
+    /// Whether it takes back exactly the words of an `earlier` edit.
+    pub(super) fn is_inverse_of(&self, earlier: &Self) -> bool {
+        let own = WordChange::of_edit(self, str::to_owned);
+        let other = WordChange::of_edit(earlier, str::to_owned);
+        own.gained == other.lost && own.lost == other.gained
+    }
+
+    /// Whether it has added each word that a `run` of edits adds, so that none of the others shows.
+    pub(super) fn has_all_words_of(&self, run: &Self) -> bool {
+        WordChange::of_edit(self, str::to_owned).covers(&WordChange::of_edit(run, str::to_owned))
+    }
+}
+
+/// Empty unless the entry has keys. A bare value would match any edit with the same value.
+pub(super) fn edits_of_entry(old: &str, new: &str) -> Vec<CommitEdit> {
+    let file = |text: &str| Some(text.as_bytes().into());
+    let mut edits = edits_between(&TreePath::new("entry.yaml"), &file(old), &file(new));
+    edits.retain(|edit| !edit.place.keys.is_empty());
+    edits
+}
+
+fn checksum_name(path: &str) -> Option<&str> {
+    path.strip_prefix("template.").and_then(checksum_at)
+}
+
+fn is_config_checksum(path: &str) -> bool {
+    checksum_name(path).is_some_and(|name| !name.contains("secret"))
+}
+
+fn is_config_map_name(path: &str) -> bool {
+    ["configMap.name", "configMapRef.name", "configMapKeyRef.name"].iter().any(|end| path.ends_with(end))
+}
+
+/// Whether the value only names the deployed commit. Flux appends that to the version of a chart.
+fn is_stamp(path: &str, old: &str, new: &str) -> bool {
+    let has_same_chart = old.split('_').next() == new.split('_').next();
+    path.ends_with(REVISION_ANNOTATION) || path.ends_with("helm.sh/chart") && has_same_chart
+}

@@ -1,0 +1,4 @@
+//! DESCRIPTION
+
+pub mod render;
+pub mod blame;

@@ -1,8 +1,0 @@
-//! The pure part of `git`.
-
-#[path = "../../src/git/message.rs"]
-mod message;
-#[path = "../../src/git/revision.rs"]
-mod revision;
-pub use message::*;
-pub use revision::*;

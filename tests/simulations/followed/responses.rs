@@ -1,0 +1,117 @@
+//! `compareResponses` in rollouts, with canaries and in place.
+
+use AgentHealth::{Degraded, Healthy};
+
+use super::app::{AppTest, TESTS};
+use super::*;
+use serin_engine::state::recorded::RolloutState;
+use serin_report::RolloutOutcome;
+
+const LOSS: &str = "the candidate has lost the block \"related\"";
+
+fn tests() -> String {
+    let cases = ["ant", "bee", "cat"].map(|topic| json!({"turns": [{"message": topic}]}));
+    template(&format!("protocol: openai, compareResponses: true, tests: {}", json!(cases)))
+}
+
+fn answer(topic: &str, has_block: bool) -> String {
+    let block = if has_block { "<related>more</related>" } else { "" };
+    format!("The {} is an animal. {block}", topic.to_uppercase())
+}
+
+fn rejected() -> AgentTest {
+    let test = installed();
+    test.write("prod/smoke.yaml", &tests());
+    let mut test = joined(test, "replicas: 2", STEPS);
+    test.metrics.set_answers(Arc::new(|side, topic| answer(topic, side == AgentSide::Stable)));
+    test.release("brief", "plain", 120);
+    test.deploy();
+    test.run_for(60);
+    test
+}
+
+/// An app in place, whose answers lack their block if its image is `plain`.
+fn in_place() -> AppTest {
+    let mut app = AppTest::in_place("Deployment");
+    let cluster = Arc::clone(&app.test.cluster);
+    app.test.metrics.set_answers(Arc::new(move |_, topic| {
+        let workload = cluster.live(&key(Kind::DEPLOYMENT, "agent")).unwrap();
+        answer(topic, !workload.text("/spec/template/spec/containers/0/image").unwrap().contains("plain"))
+    }));
+    app.test.push_files(&[(TESTS, tests().replace("initialDelay: 20s, ", ""))]);
+    app.test.run_for(30);
+    app
+}
+
+/// Statuses with each field of a loss, of the changes, and of the remembered responses.
+pub(super) fn with_each_record() -> Vec<Value> {
+    let mut app = in_place();
+    app.release("1.0", "plain", 60);
+    let recorded = app.test.live(Kind::AGENT_ROLLOUT, "agent").unwrap();
+    let mut status = recorded.at("/status").unwrap().clone();
+    // A script has only a text, so it sets none of these.
+    let traits = json!({"awaited": ["pay"], "isCutOff": true, "hasStockText": true, "milliseconds": 9, "tokens": 9});
+    status["pods"]["releaseCheck"]["responses"]["0123"] = traits;
+
+    let mut measured = crate::conversations::with_confirmation()
+        .live(Kind::AGENT_ROLLOUT, "agent")
+        .unwrap()
+        .at("/status")
+        .unwrap()
+        .clone();
+    let counts = json!({"passed": 1, "tries": 9});
+    let sizes = json!({"candidate": 1, "stable": 9});
+    let list = json!([{"kind": "list", "name": "sources", "candidate": 1, "stable": 9}]);
+    let fields = json!({
+        "loss": {
+            "kind": "oneText", "candidate": counts, "stable": counts, "example": "ant",
+            "clue": "unfinishedText",
+            "others": [{"kind": "cutOff"}, {"kind": "approval", "of": "pay"}, {"kind": "part", "of": {"kind": "json"}}],
+        },
+        "changes": {"cases": 3, "characters": sizes, "milliseconds": sizes, "tokens": sizes, "parts": list, "lists": list},
+    });
+    json_patch::merge(find_field(&mut measured, "confirmation").unwrap(), &fields);
+    vec![status, measured]
+}
+
+fn find_field<'a>(value: &'a mut Value, name: &str) -> Option<&'a mut Value> {
+    match value {
+        Value::Object(fields) => {
+            fields.iter_mut().find_map(|(key, inner)| if key == name { Some(inner) } else { find_field(inner, name) })
+        }
+        Value::Array(items) => items.iter_mut().find_map(|item| find_field(item, name)),
+        _ => None,
+    }
+}
+
+#[test]
+fn a_loss_rejects_a_release_until_a_person_accepts_it() {
+    let mut test = rejected();
+    let cause = test.last_rejection().cause().to_owned();
+    assert!(cause.starts_with(LOSS) && cause.ends_with("as in case \"ant\""), "{cause}");
+    assert!(test.last_history().contains("The ANT is an animal. <related>"));
+    assert!(test.cluster.all_objects().iter().all(|object| !json!(object.fields()).to_string().contains("animal")));
+
+    let accepted = test.accept("plain");
+    assert_eq!(accepted.outcome, Some(RolloutOutcome::Promoted));
+    let record = &accepted.metrics[0].record;
+    assert_eq!(record.last[0].warnings, ["a person has waived that the version has lost the block \"related\""]);
+    assert_eq!(record.response_changes().unwrap().rows().last().unwrap().candidate, "in 0 of 3 cases");
+}
+
+#[test]
+fn in_place_a_release_is_compared_with_the_last_good_one_also_after_a_restart() {
+    let mut app = in_place();
+    app.release("1.0", "2.0", 60);
+    app.assert(Healthy, "True", "");
+    app.test.restart();
+    let recorded = app.test.live(Kind::AGENT_ROLLOUT, "agent");
+    let state = RolloutState::read(&app.test.live_agent().unwrap(), recorded.as_deref()).unwrap();
+    let remembered = json!(state.release_check().unwrap().evidence.responses).to_string();
+    assert!(remembered.contains("related") && !remembered.contains("animal"), "{remembered}");
+
+    let bad = app.release("2.0 # by", "plain # by", 60);
+    app.assert(Degraded, "False", "rejected release");
+    app.test.assert_result(&bad, "the candidate has lost the block");
+    assert_eq!(app.host.requests().len(), 1);
+}

@@ -1,0 +1,136 @@
+//! The fixtures cover each field of the stored state, and this version reads all of them.
+//!
+//! `states.yaml` of a release has statuses of AgentRollouts that its tests and scenarios wrote.
+//! They have the fields that its snapshots lack.
+
+use super::*;
+use serin_engine::state::recorded::RolloutState;
+use serin_engine::stored::read_status;
+
+const FILES: [&str; 5] =
+    ["cluster.yaml", "workloads/cluster.yaml", "chart/cluster.yaml", "followed/cluster.yaml", "states.yaml"];
+
+/// The fields of a status that are derived from the state.
+const DERIVED: [&str; 3] = ["summary", "replicas", "selector"];
+
+/// The fields that are emptied before a state is stored. Only histories and annotations have them.
+const NEVER_STORED: [&str; 7] = [
+    "ComparedCase.answers",
+    "FailedCase.answers",
+    "ResponseTraits.items",
+    "TakenMeasurement.transcripts",
+    "TakenMeasurement.warnings",
+    "VersionContent.applied",
+    "VersionContent.unknown",
+];
+
+/// The `Debug` output of the values that a missing field gets.
+const DEFAULTS: [&str; 7] = ["None,", "0,", "[],", "{},", "Null,", "\"\",", "false,"];
+
+fn stored_states() -> Vec<Value> {
+    let mut states = Vec::new();
+    for file in FILES {
+        for release in fixtures::releases_with(file) {
+            let text = std::fs::read_to_string(release.join(file)).unwrap();
+            let objects: Vec<Value> = serde_saphyr::from_multiple(&text).unwrap();
+            for object in objects.iter().filter(|object| object["kind"] == "AgentRollout") {
+                let mut status = object["status"].as_object().unwrap().clone();
+                status.retain(|field, _| !DERIVED.contains(&field.as_str()));
+                states.push(Value::Object(status));
+            }
+        }
+    }
+    states
+}
+
+/// The fields, as `Type.field`, that none of the `values` sets. Unlike serde, `Debug` also lists
+/// the fields that have their default.
+fn unset_fields(values: &[impl std::fmt::Debug]) -> Vec<String> {
+    let text = format!("{values:#?}");
+    // Unwrap newtypes such as `Stopped(None)`.
+    let text = regex::Regex::new(r"\w+\(\s+None,\s+\)").unwrap().replace_all(&text, "None");
+    let mut is_set = BTreeMap::<String, bool>::new();
+    let mut open_types = Vec::new();
+    for line in text.lines().map(str::trim) {
+        if let Some((field, value)) = line.split_once(": ")
+            && field.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '_')
+        {
+            let name = format!("{}.{field}", open_types.last().unwrap());
+            *is_set.entry(name).or_default() |= !DEFAULTS.contains(&value);
+        }
+        if let Some(start) = line.strip_suffix('{') {
+            open_types.push(start.split_whitespace().last().unwrap_or_default());
+        } else if line.starts_with('}') {
+            open_types.pop();
+        }
+    }
+    is_set.retain(|_, is_set| !*is_set);
+    is_set.into_keys().collect()
+}
+
+/// Whether `written` has each value of `stored`. It may have more fields.
+fn includes(written: &Value, stored: &Value) -> bool {
+    match stored {
+        Value::Object(fields) => fields.iter().all(|(name, value)| includes(&written[name], value)),
+        Value::Array(items) => items.iter().enumerate().all(|(index, item)| includes(&written[index], item)),
+        Value::Number(number) => written.as_f64() == number.as_f64(),
+        _ => written == stored,
+    }
+}
+
+fn read(status: &Value) -> RolloutState {
+    read_status(status, &Object::bare(&ObjectKey::new(Kind::AGENT_RUNTIME, "prod", "agent"))).unwrap()
+}
+
+fn scalars(value: &Value) -> Vec<&Value> {
+    match value {
+        Value::Object(fields) => fields.values().flat_map(scalars).collect(),
+        Value::Array(items) => items.iter().flat_map(scalars).collect(),
+        scalar => vec![scalar],
+    }
+}
+
+/// Format 1 repeats the field `pairwise` of a measurement in its `cases`.
+fn remove_encoded_pairs(value: &mut Value) {
+    match value {
+        Value::Object(fields) if fields.contains_key("pairwise") && fields.contains_key("at") => {
+            drop(fields.remove("cases"))
+        }
+        Value::Object(fields) => fields.values_mut().for_each(remove_encoded_pairs),
+        Value::Array(items) => items.iter_mut().for_each(remove_encoded_pairs),
+        _ => {}
+    }
+}
+
+#[test]
+fn each_field_of_the_stored_state_is_in_a_fixture() {
+    let of_empty_state = unset_fields(&[RolloutState::default()]);
+    assert!(of_empty_state.contains(&"RolloutState.followed".to_owned()));
+    assert!(of_empty_state.contains(&"StepTimers.suspended".to_owned()));
+
+    let states = Vec::from_iter(stored_states().iter().map(read));
+    assert_eq!(unset_fields(&states), NEVER_STORED, "store each new field in a fixture of this version");
+}
+
+#[test]
+fn each_stored_state_is_read_whole() {
+    for mut stored in stored_states() {
+        let written = read(&stored).to_status();
+        if stored["formatVersion"].is_null() {
+            // Format 2 has these values under other names.
+            for path in ["/followed", "/active/routing"] {
+                let Some(moved) = stored.pointer_mut(path) else { continue };
+                let migrated = written.pointer(path).unwrap();
+                let lost = Vec::from_iter(scalars(moved).into_iter().filter(|it| !scalars(migrated).contains(it)));
+                assert!(lost.iter().all(|value| value.is_boolean()), "{path} has lost {lost:?}");
+                *moved = migrated.clone();
+            }
+            remove_encoded_pairs(&mut stored);
+        }
+        assert!(
+            includes(&written, &stored),
+            "stored: {stored}
+written: {written}"
+        );
+    }
+}
