@@ -20,37 +20,40 @@
 //! ```
 //!
 //! 1. The tool applies the ConfigMap. A watch wakes each agent that reads it
-//!    (`reconcile/daemon/wake.rs`), and `Controller::agent` runs one pass (`reconcile/agent`).
+//!    (`controller/reconcile/daemon/wake.rs`), and `Controller::agent` runs one pass
+//!    (`controller/reconcile/agent`).
 //! 2. `Controller::follow` joins the AgentRuntime from git with the live template and the digests
 //!    of the live ConfigMaps (`manifest/workload/followed.rs`). Once these have not changed for 3
-//!    seconds, `follow/assess.rs` finds the version `OnTrial`, and notes its commit.
+//!    seconds, `engine/follow/assess.rs` finds the version `OnTrial`, and notes its commit.
 //! 3. `ClusterManifest::of` keeps the proven version in the spec, and puts the new one into an
-//!    annotation, as the candidate (`rollout/rules/on_edit.rs`). `reconcile/agent/apply.rs` applies
-//!    that, after a copy of the ConfigMap (`reconcile/sync/copies.rs`). Stable keeps its own copy.
-//! 4. Everything about the agent is read into a `World`. `rollout::engine::evaluate` answers with a
-//!    [`rollout::Plan`], with the decision and the measurements that are due, and with the time of
-//!    the next evaluation. `reconcile/agent/carry_out.rs` writes the plan in the order of
-//!    [`rollout::Stage`]: first the state, with the commit of step 2. Each pass plans anew.
-//! 5. Over several passes, the candidate starts (`rollout/rules/start.rs`) behind a closed
-//!    readiness gate (`rollout/rules/isolation`). Its test runs beside the passes, and the result
-//!    wakes the agent (`reconcile/agent/measurements.rs`). The step fails (`rollout/rules/steps`),
-//!    and stable works (`rollout/rules/before_rollback.rs`). So `rollout/rules/rejection.rs`
-//!    records the rejection, and the plan removes the candidate.
-//! 6. In the next pass, `rollout/rules/decision.rs` returns `Outcome::Reverted`, and `carry_out`
+//!    annotation, as the candidate (`engine/rules/on_edit.rs`).
+//!    `controller/reconcile/agent/apply.rs` applies that, after a copy of the ConfigMap
+//!    (`controller/reconcile/sync/copies.rs`). Stable keeps its own copy.
+//! 4. Everything about the agent is read into a `World`. `serin_engine::evaluate` answers with a
+//!    `Plan`, with the decision and the measurements that are due, and with the time of
+//!    the next evaluation. `controller/reconcile/agent/carry_out.rs` writes the plan in the order
+//!    of `Stage`: first the state, with the commit of step 2. Each pass plans anew.
+//! 5. Over several passes, the candidate starts (`engine/rules/start.rs`) behind a closed
+//!    readiness gate (`engine/rules/isolation`). Its test runs beside the passes, and the result
+//!    wakes the agent (`controller/reconcile/agent/measurements.rs`). The step fails
+//!    (`engine/rules/steps`), and stable works (`engine/rules/before_rollback.rs`). So
+//!    `engine/rules/rejection.rs` records the rejection, and the plan removes the candidate.
+//! 6. In the next pass, `engine/rules/decision.rs` returns `Outcome::Reverted`, and `carry_out`
 //!    puts that decision into the outbox of the source.
 //! 7. `Task::Publish` takes it from there, through `commit.rs` to `followed.rs` in
-//!    `reconcile/decisions`. That repeats the search of step 2 on the current tip
-//!    (`blame/identify.rs`), and pushes the revert of the whole commit. If anything else can be the
-//!    cause (`blame/explain.rs`), or one of its edits is in doubt (`blame/attribute.rs`), a person
-//!    gets a pull request or a `git revert` command instead.
+//!    `controller/reconcile/decisions`. That repeats the search of step 2 on the current tip
+//!    (`revert/blame/identify.rs`), and pushes the revert of the whole commit. If anything else can
+//!    be the cause (`revert/blame/explain.rs`), or one of its edits is in doubt
+//!    (`revert/blame/attribute.rs`), a person gets a pull request or a `git revert` command
+//!    instead.
 //! 8. With that commit, `assess` finds the version `Reverted`: no decision is due, and the agent is
 //!    `Progressing`. The tool deploys the revert, `assess` finds the Deployment `Stable`, and the
-//!    agent is `Healthy` (`rollout/status/conditions.rs`, `report/health.rs`). The rejection stays.
+//!    agent is `Healthy` (`engine/status/conditions.rs`, `report/health.rs`). The rejection stays.
 //!
 //! A candidate that passes all steps becomes the proven version, so step 3 puts it into the spec.
 //! That needs no commit. `tests/scenarios/followed-*.timeline` show both ends.
 //!
-//! With `follow.inPlace`, the tool also runs the pods. `rollout/rules/in_place.rs` then takes the
+//! With `follow.inPlace`, the tool also runs the pods. `engine/rules/in_place.rs` then takes the
 //! place of step 5, the plan has no pods, and step 7 always leaves the revert to a person.
 //!
 //! In the other setups, the version is in Serin's own manifests. [`reconcile`] fetches the config
@@ -73,12 +76,12 @@
 //! | partial release, correction | a version of which the other tool has applied only a part; a commit that waits behind the release that it changes again |
 //! | gate | the readiness gate that keeps a candidate pod out of all Services. The analyses that `serin init` writes are the *quality gate* |
 //! | stable, candidate | the two versions of an agent: the one in the live `spec`, and the one on trial, from `spec.rollout.candidate` or from an edit in git |
-//! | takeover | the candidate replaces a stable version that cannot serve, and skips the timed pauses (`rollout/input/serving.rs`) |
+//! | takeover | the candidate replaces a stable version that cannot serve, and skips the timed pauses (`engine/input/serving.rs`) |
 //! | step, phase | a step is an entry of `spec.rollout.steps`; a phase says where a rollout stands, such as `Promoting` |
 //! | kept | a failed candidate that is not rolled back, because stable is broken. It *stands in* if it serves |
 //! | promotion, rollback | the two ends of a rollout. A promotion is a commit that gives stable the candidate's version, and the change of the pods that follows. An edit of the spec is already in git, and needs no commit |
 //! | unstable | a version whose pods have restarted or lost their readiness, and have not stayed ready long enough since |
-//! | rejected | a candidate that failed, or whose promotion was reverted. It starts again only after a person changes it, retries it, or reverts its rollback (`rollout/rules/rejection.rs`) |
+//! | rejected | a candidate that failed, or whose promotion was reverted. It starts again only after a person changes it, retries it, or reverts its rollback (`engine/rules/rejection.rs`) |
 //! | settled | a candidate that has nothing to roll out, because the spec has or had the same version. Serin removes it with a commit |
 //! | proven | a version that stable has run with all its pods, or that has passed a rollout. An edit to a proven version needs no rollout |
 //! | trigger | makes a new version on a release channel the candidate |
@@ -96,40 +99,30 @@
 //! | owner | the source that an object belongs to |
 //! | reconcile, pass | one run of the controller for one agent, source or branch |
 //!
-//! # Modules
+//! # Crates
 //!
-//! A module uses only modules above it.
+//! The package `serin` has the binary: [`cli`] has the commands, and `setup` generates the files of
+//! `serin init`. The crates in `crates` are internal, and each uses only crates above it. On this
+//! page, a path such as `engine/rules` means `crates/engine/src/rules`.
 //!
-//! | Module | Contents |
-//! |---|---|
-//! | [`ids`], [`chain`], [`clock`] | names and units, printed errors, the time |
-//! | [`encoding`], [`characters`] | UTF-8 and UTF-16 files, invisible and look-alike characters |
-//! | [`spelling`], [`text`] | "did you mean" for misspelt names, texts for people |
-//! | [`object`], [`packed`] | Kubernetes objects, label selectors and image references as plain data |
-//! | [`tls`], [`http`] | verifies the certificates of servers; what HTTP clients share |
-//! | [`git`] | repositories: fetch, read, commit, push |
-//! | [`api`] | the custom resources as typed values |
-//! | [`manifest`] | validates the files of a commit |
-//! | [`apply`] | compares manifests with live objects |
-//! | [`workload`] | renders the Deployment, the Service and the other objects of an agent |
-//! | [`decision`] | edits the manifest for a promotion, a rollback or a new candidate, and writes the commit message |
-//! | `render` | renders a kustomize overlay or a Helm chart, and writes edits back to it |
-//! | `blame` | finds the commits behind a version that another tool has rendered, and plans their revert |
-//! | [`rollout`] | the engine: decides what happens next in a rollout |
-//! | `follow` | decides which version a followed Deployment has, and how far its tool has come with each commit |
-//! | [`git_host`], [`notification`] | pull requests and commit statuses; messages to chats and webhooks |
-//! | [`report`], [`status_branch`] | what people read about agents, and its files in git |
-//! | `status_reader` | reads the files of a status branch from a repository |
-//! | [`measure`] | takes the measurements of RolloutAnalysis templates |
-//! | `detection` | finds the login and the protocol of a running agent |
-//! | [`cluster`] | the API server, and a simulated one |
-//! | [`policy`] | evaluates ValidatingAdmissionPolicies as the API server does |
-//! | [`settings`], [`telemetry`], [`web`] | flags and config files, logs and metrics, HTTP endpoints |
-//! | [`ui`] | the read-only web page, and the report of `serin eval` |
-//! | `setup` | generates the agent, its tests and the Helm values for `serin init` |
-//! | [`reconcile`] | reads, lets the modules above decide, and writes |
-//! | [`simulation`] | runs [`reconcile`] with a simulated cluster, repository and clock |
-//! | [`cli`] | the commands |
+//! | Crate | Contents | Pure |
+//! |---|---|---|
+//! | `base` | names and units, Kubernetes objects and commits as plain data, texts for people | yes |
+//! | `io` | the clock, TLS, and what HTTP clients share | |
+//! | `git` | repositories: fetch, read, commit, push; pull requests, commit statuses and webhooks | |
+//! | `api` | the custom resources as typed values | yes |
+//! | `workload` | renders the Deployment, the Service and the other objects of an agent | yes |
+//! | `measurement` | what the engine asks to measure, and the results | yes |
+//! | `manifest` | validates the files of a commit, compares them with live objects, and edits them for a decision | yes |
+//! | `engine` | decides what happens next in a rollout, and migrates stored data | yes |
+//! | `report` | what people read about agents, and the files of the status branch | yes |
+//! | `revert` | renders overlays and charts, finds the commits behind a version, and plans their revert | |
+//! | `measure` | takes measurements, and detects the protocol of a running agent | |
+//! | `cluster` | the API server, a simulated one, and admission policies | |
+//! | `controller` | reconciles, settings, telemetry, the web page and simulations | |
+//!
+//! `engine`, `revert`, `measure` and `cluster` do not use each other. Only tests use the crates
+//! `test-support` and `fuzz`.
 //!
 //! # Where to look
 //!
@@ -137,43 +130,43 @@
 //!
 //! | Question | File |
 //! |---|---|
-//! | When does a rollout go to its next phase? | `rollout/rules/transition.rs` |
-//! | Why does a candidate not start? | `rollout/rules/start.rs` |
-//! | When is a step done, and when does an analysis pass? | `rollout/rules/steps` |
-//! | How many pods and how much traffic does each version get? | `rollout/rules/replicas.rs` and `rollout/rules/routes.rs` |
-//! | When does stable take the traffic in a rollback? | `rollout/rules/rollback.rs` |
-//! | How far back does the revert of a followed Deployment go? | `follow/revert_scope.rs` |
-//! | How is an edit of the spec rolled out and reverted? | `rollout/rules/on_edit.rs` |
-//! | Where does the cause of a rejection come from, and what does `--accept` waive? | `rollout/rules/explaining.rs` and `waivers.rs`, then `report/rejection.rs` |
-//! | How do people stop Serin without git? | `api/switches.rs`, then `rollout/rules/veto.rs` and `suspended` in `rollout/engine.rs` |
+//! | When does a rollout go to its next phase? | `engine/rules/transition.rs` |
+//! | Why does a candidate not start? | `engine/rules/start.rs` |
+//! | When is a step done, and when does an analysis pass? | `engine/rules/steps` |
+//! | How many pods and how much traffic does each version get? | `engine/rules/replicas.rs` and `engine/rules/routes.rs` |
+//! | When does stable take the traffic in a rollback? | `engine/rules/rollback.rs` |
+//! | How far back does the revert of a followed Deployment go? | `controller/reconcile/decisions/revert_scope.rs` |
+//! | How is an edit of the spec rolled out and reverted? | `engine/rules/on_edit.rs` |
+//! | Where does the cause of a rejection come from, and what does `--accept` waive? | `engine/rules/explaining.rs` and `waivers.rs`, then `report/rejection.rs` |
+//! | How do people stop Serin without git? | `api/switches.rs`, then `engine/rules/veto.rs` and `suspended` in `engine/engine.rs` |
 //! | What does `preset: safe` mean? | `api/preset.rs` |
 //! | What does a `workloadRef` add to an agent? | `api/workload/deployment.rs` |
-//! | What do a restart and a floating tag mean for a followed Deployment? | `follow/identity.rs`, then `restarts.rs`, `floating_tags.rs` and `pins.rs` in `rollout/rules` |
-//! | When does a worker fail a release, and when is the running app tested? | `api/siblings.rs`, then `rollout/rules/running` |
+//! | What do a restart and a floating tag mean for a followed Deployment? | `engine/follow/identity.rs`, then `restarts.rs`, `floating_tags.rs` and `pins.rs` in `engine/rules` |
+//! | When does a worker fail a release, and when is the running app tested? | `api/siblings.rs`, then `engine/rules/running` |
 //! | Which objects around a Deployment cause a warning? | `api/neighbours` |
-//! | Which commit has Flux or Argo CD deployed? | `api/deploy_tool/status.rs`, then `reconcile/follow/tool.rs` |
-//! | What is that tool doing, and why does it not deploy? | `api/deploy_tool/activity.rs`, then `follow/delivery` |
+//! | Which commit has Flux or Argo CD deployed? | `api/deploy_tool/status.rs`, then `controller/reconcile/follow/tool.rs` |
+//! | What is that tool doing, and why does it not deploy? | `api/deploy_tool/activity.rs`, then `engine/follow/delivery` |
 //! | Which labels and annotations do Serin's objects take from the app? | `api/inherited.rs` |
-//! | Why does a release have its verdict? | `rollout/status/verdict/mod.rs` |
-//! | How does a pipeline learn the verdict on its commit? | `cli/wait`, and `reconcile/status/tools.rs` for files outside of `revertPaths` |
-//! | What differs between canaries and the mode in place? | `api/workload/mode.rs` and `mode_words.rs`, then `rollout/rules/in_place.rs` and `rollout/status/mode.rs` |
-//! | How does Serin read the status of an earlier release? | `report/old` |
-//! | Which commits does Serin remember for a followed Deployment? | `rollout/state/followed.rs` |
-//! | How does stable keep its content, and how is that reverted? | `api/version/content.rs` and `reconcile/sync/copies.rs`; `decision/content.rs` |
-//! | Where does Serin continue after a crash? | `rollout/state` |
-//! | How does a decision become a commit, and where is it pushed? | `decision`, then `reconcile/decisions` |
+//! | Why does a release have its verdict? | `engine/status/verdict/mod.rs` |
+//! | How does a pipeline learn the verdict on its commit? | `cli/wait`, and `controller/reconcile/status/tools.rs` for files outside of `revertPaths` |
+//! | What differs between canaries and the mode in place? | `api/workload/mode.rs` and `mode_words.rs`, then `engine/rules/in_place.rs` and `engine/status/mode.rs` |
+//! | How does Serin read what an earlier release has stored? | `engine/stored` |
+//! | Which commits does Serin remember for a followed Deployment? | `engine/state/followed.rs` |
+//! | How does stable keep its content, and how is that reverted? | `api/version/content.rs` and `controller/reconcile/sync/copies.rs`; `manifest/decision/content.rs` |
+//! | Where does Serin continue after a crash? | `engine/state` |
+//! | How does a decision become a commit, and where is it pushed? | `manifest/decision`, then `controller/reconcile/decisions` |
 //! | What protects a live agent if its manifest has a typo? | `manifest/assemble` |
-//! | What does `serin status` show, and where does it come from? | `rollout/status`, then `report/view.rs` |
-//! | How does `serin preview` know the future? | `cli/preview/simulate.rs` runs the controller in a [`simulation`] |
-//! | How do I add a router? | `rollout/routing/mod.rs` |
+//! | What does `serin status` show, and where does it come from? | `engine/status`, then `report/view.rs` |
+//! | How does `serin preview` know the future? | `cli/preview/simulate.rs` runs the controller in a `Simulation` |
+//! | How do I add a router? | `engine/routing/mod.rs` |
 //! | How do I add a metric provider or a conversation protocol? | `api/analysis/metric_providers/mod.rs`; `measure/conversation/protocols/mod.rs` |
-//! | How do I add a server that `serin init` detects? | one file in `detection/recipes` |
-//! | How do I add a git host? | `git_host/mod.rs` |
+//! | How do I add a server that `serin init` detects? | one file in `measure/detection/recipes` |
+//! | How do I add a git host? | `git/host/mod.rs` |
 //! | How do I add a kind of workload? | `api/workload/mod.rs` |
-//! | How do I add a setting of a source? | one field of `SourceOptions` (`settings/options.rs`) or of its `Rules`. `settings/list.rs` declares its flag, and `settings/source.rs` parses it |
-//! | How do I add a field to the state? | one field of `RolloutState` (`rollout/state/recorded.rs`), and of the AgentRollout CRD. A fixture must store it (`reconcile/tests/releases`) |
+//! | How do I add a setting of a source? | one field of `SourceOptions` (`controller/settings/options.rs`) or of its `Rules`. `controller/settings/list.rs` declares its flag, and `controller/settings/source.rs` parses it |
+//! | How do I add a field to the state? | one field of `RolloutState` (`engine/state/recorded.rs`), and of the AgentRollout CRD. A fixture must store it (`tests/simulations/releases`) |
 //! | How do I add a command? | one variant of `Command` (`cli/command.rs`) |
-//! | How do I add a field that Omnia's CRD lacks? | `apply/added_fields.rs` |
+//! | How do I add a field that Omnia's CRD lacks? | `manifest/apply/added_fields.rs` |
 //!
 //! # Rules
 //!
@@ -188,7 +181,7 @@
 //!   cluster, and Serin never writes to the objects of its tool.
 //! * **The state of a rollout has one home**, the status of its AgentRollout. Everything else in
 //!   memory or in a status is derived. If the state is lost, the rollout starts again, and the
-//!   status branch supplies the proven and rejected versions (`rollout/rules/remembered.rs`). A
+//!   status branch supplies the proven and rejected versions (`engine/rules/remembered.rs`). A
 //!   followed agent takes its proven version from its stable Deployment instead.
 //! * **Traffic only reaches available pods**, and a version loses pods only after its traffic. In
 //!   a rollback, the candidate gives up pods earlier if stable needs their room.
@@ -199,16 +192,18 @@
 //!   commit for a step that it has passed.
 //! * **A fault stops only its own object, and is shown** after a minute. `Healthy` means that the
 //!   agent runs the version of its manifest, or of the Deployment that it follows.
+//! * **Stored data has one boundary.** `engine/stored` migrates it, so no rule knows an earlier
+//!   format. Data that cannot be read stops its agent, and never becomes a default.
 //! * **Each write is safe to repeat.** When nothing changes, Serin writes nothing.
 //! * **One Serin writes.** The others wait for its Lease, and each write checks that the Lease is
 //!   still held. If two ever write for a moment, `resourceVersion` and git refuse the later write.
 //! * **Serin deletes only what it owns**, and never loses a commit of a person: each push is a
 //!   fast-forward.
 //!
-//! Tests enforce the rules: `tests/it/architecture` the purity, direction and size of modules;
+//! Tests enforce the rules: `tests/it/architecture` the purity and size of modules;
 //! `tests/it/fault_search` the rules on git, traffic and rejected candidates, while everything
-//! fails at random; `tests/scenarios` shows each kind of rollout as a timeline. `tests/it/releases`
-//! and `tests/api.rs` check that the data and the programs of earlier releases still work.
+//! fails at random; `tests/scenarios` shows each kind of rollout as a timeline. The directories
+//! `releases` check that the stored data of earlier releases still opens.
 
 pub mod cli;
 pub mod setup;

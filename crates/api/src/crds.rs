@@ -8,10 +8,10 @@ use serin_base::object::Kind;
 /// The files that Serin needs, by name, in the order in which they are applied.
 pub fn all() -> [(&'static str, &'static str); 4] {
     [
-        ("agentrollouts.yaml", include_str!("../../../deploy/helm/serin/files/crds/agentrollouts.yaml")),
-        ("agentruntimes.yaml", include_str!("../../../deploy/helm/serin/files/crds/agentruntimes.yaml")),
-        ("promptpacks.yaml", include_str!("../../../deploy/helm/serin/files/crds/promptpacks.yaml")),
-        ("rolloutanalyses.yaml", include_str!("../../../deploy/helm/serin/files/crds/rolloutanalyses.yaml")),
+        ("agentrollouts.yaml", include_str!("../crds/agentrollouts.yaml")),
+        ("agentruntimes.yaml", include_str!("../crds/agentruntimes.yaml")),
+        ("promptpacks.yaml", include_str!("../crds/promptpacks.yaml")),
+        ("rolloutanalyses.yaml", include_str!("../crds/rolloutanalyses.yaml")),
     ]
 }
 
@@ -19,8 +19,8 @@ pub fn all() -> [(&'static str, &'static str); 4] {
 /// the others are from Serin. An upgrade must not replace them, so they are not in [`all`].
 pub fn optional() -> [(&'static str, &'static str); 2] {
     [
-        ("providers.yaml", include_str!("../../../deploy/helm/serin/files/crds/providers.yaml")),
-        ("toolregistries.yaml", include_str!("../../../deploy/helm/serin/files/crds/toolregistries.yaml")),
+        ("providers.yaml", include_str!("../crds/providers.yaml")),
+        ("toolregistries.yaml", include_str!("../crds/toolregistries.yaml")),
     ]
 }
 

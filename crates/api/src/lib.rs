@@ -1,7 +1,7 @@
 //! Typed views of the custom resources, with the fields that Serin needs.
 //!
-//! The views are read-only. Changes are made to the [`Object`](serin_base::object::Object) itself, so
-//! that no other field is lost.
+//! The views are read-only. Changes are made to the [`Object`](serin_base::object::Object) itself,
+//! so that no other field is lost.
 //!
 //! Each module uses only those before it.
 //!

@@ -1,4 +1,5 @@
-//! DESCRIPTION
+//! What all other crates share: names and units, Kubernetes objects and commits as plain data, and
+//! texts for people. It reads and writes nothing.
 
 pub mod ids;
 pub mod chain;

@@ -3,6 +3,8 @@
 //! [`api_server`] is a real cluster, [`simulated`] one in this process.
 //! `tests/it/cluster/contract` checks that both behave the same. `api_server/watch.rs` notices a
 //! restore of etcd.
+//!
+//! [`policy`] evaluates ValidatingAdmissionPolicies as the API server does.
 
 pub mod policy;
 

@@ -1,5 +1,6 @@
 //! Reads the files of a status branch from a repository, for the controller, the commands and the
-//! web page. [`status_branch`](serin_report::status_branch) defines the files. Callers keep the caches.
+//! web page. [`status_branch`](serin_report::status_branch) defines the files. Callers keep the
+//! caches.
 
 use std::slice::from_ref;
 

@@ -29,6 +29,9 @@
 //! For example, when a pause ends, `rules/steps` says that the step is done. `rules/transition`
 //! starts the next step, or awaits the promotion after the last one. One plan then records this
 //! state and changes the pods for the new weight.
+//!
+//! [`stored`] reads and migrates stored data. [`follow`] decides which version a followed
+//! Deployment has, and how far its tool has come with each commit.
 
 pub mod stored;
 pub mod follow;

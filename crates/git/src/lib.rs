@@ -5,6 +5,8 @@
 //! creates commits. Only this module names git2.
 //!
 //! `signature` and `remote` decide whose commits are applied.
+//!
+//! [`host`] has the APIs and the webhooks of git hosts.
 
 pub mod host;
 

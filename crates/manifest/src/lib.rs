@@ -17,6 +17,9 @@
 //! | `file`, `load` | one file: which objects it has, and whether the source may apply them |
 //! | `assemble` | one commit: joins each agent with its Deployment and its content |
 //! | `checks` | checks what depends on several manifests, such as the content of a pack |
+//!
+//! [`apply`] compares manifests with live objects. [`decision`] edits a manifest for a promotion, a
+//! rollback or a new candidate, and writes the commit message.
 
 pub mod apply;
 pub mod decision;

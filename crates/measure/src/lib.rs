@@ -11,6 +11,8 @@
 //! | `port_forward` | sends a request to a pod through the API server |
 //! | `addresses` | which addresses a template may name |
 //! | `credentials` | the Secret for a server |
+//!
+//! [`detection`] finds the login and the protocol of a running agent.
 
 pub mod detection;
 

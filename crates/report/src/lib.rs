@@ -13,6 +13,8 @@
 //! | What does the first line of the web page say? | `outlook` |
 //! | Why was the last version rejected, and which command helps? | `rejection` |
 //! | What does a rollout change? | `change` |
+//!
+//! [`status_branch`] turns these types into files.
 
 pub mod status_branch;
 

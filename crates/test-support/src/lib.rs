@@ -1,5 +1,5 @@
-//! The environment of the integration tests: a real control plane with a simulated kubelet, real git
-//! servers, and functions that wait for a condition.
+//! The environment of the integration tests and the benchmarks: a real control plane with a
+//! simulated kubelet, real git servers, and functions that wait for a condition.
 
 #![allow(clippy::unwrap_used, reason = "only tests and benchmarks use this crate")]
 

@@ -1,7 +1,7 @@
 //! The autoscaler of an agent: a HorizontalPodAutoscaler, or a ScaledObject of KEDA.
 //!
 //! It scales the AgentRollout of the agent, and so both versions together.
-//! `rollout/writes/autoscaler.rs` says why.
+//! `engine/writes/autoscaler.rs` says why.
 
 use serde_json::{Value, json};
 

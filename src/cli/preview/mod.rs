@@ -1,7 +1,8 @@
 //! `serin preview`: simulates what a push would do, before it is pushed.
 //!
 //! The simulation is Serin itself with another cluster, repository and clock
-//! ([`serin_controller::simulation`]). It changes nothing, and only reads a cluster with `--context`.
+//! ([`serin_controller::simulation`]). It changes nothing, and only reads a cluster with
+//! `--context`.
 
 mod holds;
 mod input;

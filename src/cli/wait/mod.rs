@@ -2,7 +2,7 @@
 //!
 //! It reads only git. The history of a status branch has all that Serin has seen, so there is an
 //! answer long after the rollout. `in_cluster` reads the cluster instead. For a followed agent,
-//! both only find the right verdict; `rollout/status/verdict` decides it.
+//! both only find the right verdict; `engine/status/verdict` decides it.
 //!
 //! | File | Contents |
 //! |---|---|

@@ -226,7 +226,8 @@ pub(super) struct LiveRelease {
 
 pub(super) async fn read(agent: &SwitchedAgent) -> Result<LiveRelease, Failure> {
     let mut live = agent.get(&ObjectKey::agent(&agent.key)).await?;
-    // Most pipelines may not read the AgentRollout, so it is read only if the CRD prunes the details.
+    // Most pipelines may not read the AgentRollout, so it is read only if the CRD prunes the
+    // details.
     if let Some(live) = &mut live
         && live.condition(&ConditionType::Released.to_string()).is_some()
         && live.at("/status/details").is_none()

@@ -1,7 +1,6 @@
-//! Rules about the sources in `src` that the compiler does not check: which module may use what,
-//! and how names and comments look.
+//! Rules about the sources that the compiler does not check: what is pure, and how names and
+//! comments look.
 
-mod order;
 mod purity;
 mod source;
 
@@ -33,8 +32,7 @@ fn assert_none(found: &[String], rule: &str) {
 fn each_type_name_exists_once() {
     let pattern = Regex::new(r"^\s*(pub(?:\([a-z ]+\))? )?(?:struct|enum|trait|type) (\w+)").expect("a pattern");
     let (mut files, mut public) = (BTreeMap::<String, Vec<String>>::new(), BTreeSet::new());
-    // A released type has the name of its successor.
-    for source in sources().iter().filter(|source| !source.is_test && !source.is_in("released")) {
+    for source in sources().iter().filter(|source| !source.is_test) {
         for found in source.code().filter_map(|(_, line)| pattern.captures(line)) {
             files.entry(found[2].to_owned()).or_default().push(source.path.clone());
             if found.get(1).is_some() {
@@ -59,7 +57,7 @@ fn comments_have_at_most_100_columns() {
     let mut found = Vec::new();
     for source in sources() {
         let lines = source.text.lines().enumerate().filter(|(_, line)| is_wide(line));
-        found.extend(lines.map(|(index, _)| format!("src/{}:{}", source.path, index + 1)));
+        found.extend(lines.map(|(index, _)| format!("{}:{}", source.path, index + 1)));
     }
     assert_none(&found, "wrap these comments at 100 columns:");
 }
@@ -69,7 +67,7 @@ fn each_file_begins_with_a_description() {
     let found: Vec<String> = sources()
         .iter()
         .filter(|source| !source.is_test && !source.text.starts_with("//!"))
-        .map(|source| format!("src/{}", source.path))
+        .map(|source| source.path.clone())
         .collect();
     assert_none(&found, "these files must begin with a `//!` comment:");
 }
@@ -81,26 +79,15 @@ fn no_file_is_too_long() {
         .filter(|source| !source.is_test)
         .map(|source| (source, source.lines().count()))
         .filter(|(_, lines)| *lines > LONGEST)
-        .map(|(source, lines)| format!("src/{}: {lines} lines", source.path))
+        .map(|(source, lines)| format!("{}: {lines} lines", source.path))
         .collect();
     assert_none(&found, "split these files by what they decide:");
 }
 
 #[test]
-fn directories_have_a_mod_rs() {
-    let directory = root().join("src");
-    let found: Vec<String> = sources()
-        .iter()
-        .filter(|source| directory.join(source.path.trim_end_matches(".rs")).is_dir())
-        .map(|source| format!("src/{}", source.path))
-        .collect();
-    assert_none(&found, "move these files to the mod.rs of their directory:");
-}
-
-#[test]
-fn each_file_in_tests_it_is_compiled() {
-    let directory = root().join("tests/it");
-    let (mut pending, mut forgotten) = (vec![directory.join("main.rs")], Vec::new());
+fn each_file_in_tests_is_compiled() {
+    let mut pending = vec![root().join("tests/it/main.rs"), root().join("tests/simulations/main.rs")];
+    let mut forgotten = Vec::new();
     while let Some(parent) = pending.pop() {
         let text = fs::read_to_string(&parent).expect("a file");
         for path in entries(parent.parent().expect("a directory")).into_iter().filter(|path| *path != parent) {
@@ -116,36 +103,6 @@ fn each_file_in_tests_it_is_compiled() {
     assert_none(&forgotten, "add these lines:");
 }
 
-/// The fuzz targets compile the pure modules in another crate, which must use the same libraries.
-#[test]
-fn the_fuzz_targets_use_the_same_libraries() {
-    let read = |path: &str| fs::read_to_string(root().join(path)).expect("a file");
-    let packages = |lock: &str| -> BTreeSet<String> {
-        let pattern = Regex::new("name = \"(.+)\"\nversion = \"(.+)\"").expect("a pattern");
-        pattern.captures_iter(&read(lock)).map(|found| format!("{} {}", &found[1], &found[2])).collect()
-    };
-    let of_fuzzing = ["serin-fuzz ", "libfuzzer-sys ", "arbitrary "];
-    let others: Vec<String> = packages("fuzz/Cargo.lock")
-        .difference(&packages("Cargo.lock"))
-        .filter(|package| !of_fuzzing.iter().any(|name| package.starts_with(name)))
-        .cloned()
-        .collect();
-    assert_none(&others, "fuzz/Cargo.lock has other versions than Cargo.lock; copy it there, and run cargo:");
-
-    let dependencies = |manifest: &str| -> BTreeSet<String> {
-        let text = read(manifest);
-        let lines = text.lines().skip_while(|line| *line != "[dependencies]").skip(1);
-        let lines = lines.take_while(|line| !line.starts_with('[')).filter(|line| line.contains(" = "));
-        lines.map(|line| line.split(" # ").next().unwrap_or_default().trim().to_owned()).collect()
-    };
-    let others: Vec<String> = dependencies("fuzz/Cargo.toml")
-        .difference(&dependencies("Cargo.toml"))
-        .filter(|line| !line.starts_with("libfuzzer-sys "))
-        .cloned()
-        .collect();
-    assert_none(&others, "fuzz/Cargo.toml has other requirements than Cargo.toml:");
-}
-
 #[test]
 fn one_file_changes_what_is_known_about_versions() {
     let lists = r"\.(proven|rejected|promotions|settled|used_versions)";
@@ -153,7 +110,7 @@ fn one_file_changes_what_is_known_about_versions() {
         Regex::new(&format!(r"state{lists}( = |\.(push|retain|clear|drain|truncate|\w+_mut))|&mut \S+{lists}\b"))
             .unwrap();
     let others =
-        sources().into_iter().filter(|source| !source.is_test && source.path != "rollout/state/known_versions.rs");
+        sources().into_iter().filter(|source| !source.is_test && source.path != "engine/state/known_versions.rs");
     assert_eq!(others.flat_map(|source| source.find(&change)).collect::<Vec<_>>(), [""; 0]);
 }
 
@@ -162,9 +119,9 @@ fn the_rules_of_the_engine_do_not_ask_whether_an_agent_is_followed() {
     let kind = Regex::new(r"(?i)followed|follows?\b|workload_?(kind|ref)|kind_in|adopts_objects").expect("a pattern");
     let isolation = Regex::new(r"\bIsolation::|\.isolation\b").expect("a pattern");
     let mut found = Vec::new();
-    for source in source::product().filter(|source| source.is_in("rollout/rules")) {
+    for source in source::product().filter(|source| source.is_in("engine/rules")) {
         found.extend(source.find(&kind));
-        if source.path != "rollout/rules/isolation/mod.rs" {
+        if source.path != "engine/rules/isolation/mod.rs" {
             found.extend(source.find(&isolation));
         }
     }
@@ -177,10 +134,19 @@ fn no_decision_searches_a_message_of_serin() {
         r"\b(message|detail|why|error|cause|summary|warning)(\(\))?\.(contains|starts_with|ends_with|strip_\w+|r?split_once)\(",
     )
     .unwrap();
-    // The first reads the statuses of earlier releases. The others only lay out a text.
-    let exempt = ["report/old", "report/statements", "rollout/rules/pack_content"];
+    // The first migrates stored data. The others only lay out a text.
+    let exempt = ["engine/stored", "report/statements", "engine/rules/pack_content"];
     let words_of_kubernetes = ["\"exceeded quota\"", "\"must specify\"", "contains(\"limit\")"];
-    let checked = ["rollout", "report", "follow", "reconcile", "notification", "cli/wait", "cli/status", "ui/page"];
+    let checked = [
+        "engine",
+        "measurement",
+        "report",
+        "controller/reconcile",
+        "controller/notification",
+        "controller/ui/page",
+        "serin/cli/wait",
+        "serin/cli/status",
+    ];
     let mut found = Vec::new();
     for source in source::product().filter(|source| checked.iter().any(|directory| source.is_in(directory))) {
         if !exempt.iter().any(|directory| source.is_in(directory)) {

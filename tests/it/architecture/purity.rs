@@ -1,80 +1,63 @@
-//! What pure modules may use, and where each library may be used.
+//! What pure modules may use.
 
 use std::fs;
 
 use regex::Regex;
 
-use super::source::{Source, UsedPath, product};
+use super::source::{Source, UsedPath, module_of, product};
 use super::{assert_none, root};
 
 /// Pure modules: no IO, no clock, no logs, no shared state.
 const PURE: &[&str] = &[
-    "ids",
-    "chain",
-    "object",
-    "encoding",
-    "characters",
-    "spelling",
-    "text",
+    "base/ids",
+    "base/chain",
+    "base/object",
+    "base/encoding",
+    "base/characters",
+    "base/spelling",
+    "base/text",
+    "base/commit",
+    "base/defaults",
     "api",
+    "measurement",
     "manifest",
-    "apply",
     "workload",
-    "decision",
-    "rollout",
-    "follow",
+    "engine",
     "report",
-    "status_branch",
-    "released/api",
-    "released/apply",
-    "released/candidates",
-    "released/condition",
-    "released/decision",
-    "released/fact",
-    "released/history",
-    "released/manifest",
-    "released/measurement_request",
-    "released/measurements",
-    "released/report",
-    "released/rollout",
-    "released/rollout_analysis",
-    "released/routing",
-    "released/state",
-    "released/world",
-    "ui/page",
-    "blame/attribute",
-    "blame/edits",
-    "blame/explain",
-    "blame/files",
-    "blame/identify",
-    "blame/inputs",
-    "blame/later",
-    "blame/names",
-    "blame/overrides",
-    "blame/undo",
-    "blame/words",
-    "cli/eval/trial_plan",
-    "setup/advice",
-    "setup/agent",
-    "setup/environments",
-    "detection/evidence",
-    "detection/example",
-    "detection/example_body",
-    "detection/logins",
-    "detection/non_answer",
-    "detection/openapi",
-    "detection/recipe",
-    "detection/targets",
-    "setup/in_place",
-    "setup/istio",
-    "setup/layout",
-    "setup/policies",
-    "setup/quality_gate/default_test",
-    "setup/quality_gate/error_rate",
-    "setup/quality_gate/manifests",
-    "setup/quality_gate/passages",
-    "setup/quality_gate/rule_file",
-    "setup/repository",
+    "controller/ui/page",
+    "revert/blame/attribute",
+    "revert/blame/edits",
+    "revert/blame/explain",
+    "revert/blame/files",
+    "revert/blame/identify",
+    "revert/blame/inputs",
+    "revert/blame/later",
+    "revert/blame/names",
+    "revert/blame/overrides",
+    "revert/blame/undo",
+    "revert/blame/words",
+    "serin/cli/eval/trial_plan",
+    "serin/setup/advice",
+    "serin/setup/agent",
+    "serin/setup/environments",
+    "measure/detection/evidence",
+    "measure/detection/example",
+    "measure/detection/example_body",
+    "measure/detection/logins",
+    "measure/detection/non_answer",
+    "measure/detection/openapi",
+    "measure/detection/recipe",
+    "measure/detection/targets",
+    "serin/setup/in_place",
+    "serin/setup/istio",
+    "serin/setup/layout",
+    "serin/setup/policies",
+    "serin/setup/quality_gate/default_test",
+    "serin/setup/quality_gate/error_rate",
+    "serin/setup/quality_gate/manifests",
+    "serin/setup/quality_gate/passages",
+    "serin/setup/quality_gate/rule_file",
+    "serin/setup/repository",
     "measure/no_value",
     "measure/conversation/pair_sums",
     "measure/conversation/confirm/burst",
@@ -89,36 +72,34 @@ const PURE: &[&str] = &[
     "measure/conversation/rounds",
     "measure/conversation/shared_answer",
     "measure/conversation/text_traits",
-    "web/hook",
+    "git/host/hook",
     "cluster/secrecy",
-    "git/message",
     "git/revision",
-    "git_host/status",
-    "reconcile/leader/lease",
+    "git/host/status",
+    "controller/reconcile/decisions/revert_scope",
+    "controller/reconcile/leader/lease",
+    "controller/reconcile/telling/commit_page",
 ];
 
 /// Plain data and pure functions of other modules that pure modules may use.
 const PLAIN_DATA: &[&str] = &[
-    "blame::BlamedCause",
-    "blame::GuiltyCommits",
-    "blame::PathHistory",
-    "blame::Succession",
+    "revert::blame::BlamedCause",
+    "revert::blame::GuiltyCommits",
+    "revert::blame::PathHistory",
+    "revert::blame::Succession",
     "cluster::ClusterError",
-    "packed::PackedObject",
-    "git::CommitInfo",
-    "git::CommitMessage",
+    "base::packed::PackedObject",
     "git::RepoAddress",
     "git::Revision",
-    "git::SkippedEntry",
     "git::checkout::MAIN_BRANCH",
-    "detection::MESSAGE",
-    "setup::files::PlannedFile",
-    "setup::quality_gate::QualityGate",
-    "setup::revert_paths::release_name",
-    "setup::revert_paths::release_of",
-    "setup::values::SerinValues",
-    "setup::values::TokenAccess",
-    "setup::values::VALUES_FILE",
+    "measure::detection::MESSAGE",
+    "serin::setup::files::PlannedFile",
+    "serin::setup::quality_gate::QualityGate",
+    "serin::setup::revert_paths::release_name",
+    "serin::setup::revert_paths::release_of",
+    "serin::setup::values::SerinValues",
+    "serin::setup::values::TokenAccess",
+    "serin::setup::values::VALUES_FILE",
     "measure::Observation",
     "measure::conversation::CASES_PER_REFUSAL",
     "measure::conversation::CaseAttempt",
@@ -145,13 +126,13 @@ const PLAIN_DATA: &[&str] = &[
     "measure::conversation::throttling::LastResponse",
     "measure::conversation::throttling::RequestCounts",
     "measure::conversation::unclear_text::EMPTY_ANSWER",
-    "render::CHART_FILE",
-    "render::FileRevert",
-    "render::KUSTOMIZATION_FILES",
-    "render::RevertedTexts",
-    "render::resolve",
-    "render::yaml_values",
-    "settings::yaml_string",
+    "revert::render::CHART_FILE",
+    "revert::render::FileRevert",
+    "revert::render::KUSTOMIZATION_FILES",
+    "revert::render::RevertedTexts",
+    "revert::render::resolve",
+    "revert::render::yaml_values",
+    "controller::settings::yaml_string",
 ];
 
 /// The parts of the standard library and the libraries that pure modules may use.
@@ -180,6 +161,7 @@ const PURE_LIBRARIES: &[&str] = &[
     "base64",
     "boon",
     "csv",
+    "encoding_rs",
     "fancy_regex",
     "hmac",
     "imbl",
@@ -192,6 +174,7 @@ const PURE_LIBRARIES: &[&str] = &[
     "semver",
     "serde",
     "serde_json",
+    "serde_path_to_error",
     "serde_saphyr",
     "sha2",
     "similar",
@@ -204,35 +187,17 @@ const PURE_LIBRARIES: &[&str] = &[
 /// What is impure in the language, and in the types of those libraries.
 const IMPURE: &str = r"::now\b|\basync\b|\bstatic mut\b|\b(thread_local|e?print(ln)?|dbg)!|\bstd(in|out|err)\(|\.(exists|is_file|is_dir|canonicalize|read_dir|read_link)\(\)";
 
-/// Libraries that only these directories may use, so that they are easy to replace.
-const RESERVED: &[(&str, &[&str])] = &[
-    ("askama", &["ui"]),
-    ("boon", &["api/analysis/conversation/json"]),
-    ("cel", &["policy"]),
-    ("git2", &["git"]),
-    ("kube", &["cluster/api_server"]),
-    ("k8s_openapi", &["cluster/api_server"]),
-    ("axum", &["web", "ui"]),
-    ("prometheus_client", &["telemetry"]),
-    ("clap", &["cli", "released/cli", "settings"]),
-    ("reqwest", &["git_host", "http", "measure", "notification"]),
-    ("jsonpath_rust", &["api/analysis/json_path"]),
-    ("yaml_edit", &["decision", "manifest"]),
-];
-
-/// The names of the crates that `src` can use.
+/// The names of all crates of the workspace, and of their libraries.
 fn crates() -> Vec<String> {
     let manifest = fs::read_to_string(root().join("Cargo.toml")).expect("a file");
-    let sections =
-        manifest.split("\n[").filter(|it| it.lines().next().is_some_and(|name| name.ends_with("dependencies]")));
-    let sections = sections.filter(|section| !section.starts_with("dev-"));
-    let names = sections.flat_map(str::lines).filter_map(|line| Some(line.split_once(" = ")?.0.replace('-', "_")));
-    names.chain(["crate", "std", "core", "alloc"].map(str::to_owned)).collect()
+    let section = manifest.split("\n[").find(|it| it.starts_with("workspace.dependencies]")).expect("dependencies");
+    let names = section.lines().filter_map(|line| Some(line.split_once(" = ")?.0.replace('-', "_")));
+    names.chain(["serin", "std", "core", "alloc"].map(str::to_owned)).collect()
 }
 
 /// The places in which a file is not pure.
 fn impurities(source: &Source, crates: &[String]) -> Vec<String> {
-    let own = PURE.iter().chain(PLAIN_DATA).map(|module| format!("crate::{}", module.replace('/', "::")));
+    let own = PURE.iter().chain(PLAIN_DATA).map(|module| module_of(&module.replace("::", "/")));
     let allowed: Vec<String> = own.chain(PURE_LIBRARIES.iter().map(ToString::to_string)).collect();
     let is_among = |used: &UsedPath, parents: &[String]| parents.iter().any(|parent| used.is_in(parent));
     let paths = source.paths().into_iter().filter(|used| is_among(used, crates) && !is_among(used, &allowed));
@@ -262,7 +227,7 @@ fn each_file_that_claims_to_be_pure_is_checked() {
 #[test]
 fn each_kind_of_impurity_is_found() {
     let is_pure = |text: &str| {
-        impurities(&Source { path: "rollout/a.rs".into(), text: text.into(), is_test: false }, &crates()).is_empty()
+        impurities(&Source { path: "engine/a.rs".into(), text: text.into(), is_test: false }, &crates()).is_empty()
     };
     for bad in [
         "use tokio::time;",
@@ -271,26 +236,15 @@ fn each_kind_of_impurity_is_found() {
         "std::env::var(\"A\")",
         "let now = Timestamp::now();",
         "tempfile::tempdir()",
-        "use crate::render::Builder;",
-        "use super::super::git::checkout::Checkout;",
-        "crate::http::client()",
+        "use serin_revert::render::Builder;",
+        "use serin_git::checkout::Checkout;",
+        "serin_io::http::client()",
         "async fn a() {}",
         "tracing::info!(\"a\")",
     ] {
         assert!(!is_pure(bad), "{bad}");
     }
-    for good in ["env.tracing(inputs);", "use std::time::Duration;", "use crate::api::Step;", "// tokio::time"] {
+    for good in ["env.tracing(inputs);", "use std::time::Duration;", "use serin_api::Step;", "// tokio::time"] {
         assert!(is_pure(good), "{good}");
     }
-}
-
-#[test]
-fn libraries_are_used_only_in_their_directories() {
-    let mut found = Vec::new();
-    for source in product() {
-        let forbidden = || RESERVED.iter().filter(|(_, directories)| !directories.iter().any(|it| source.is_in(it)));
-        let paths = source.paths().into_iter().filter(|used| forbidden().any(|(library, _)| used.is_in(library)));
-        found.extend(paths.map(|used| used.place));
-    }
-    assert_none(&found, "these libraries must only be used in their directories:");
 }

@@ -1,4 +1,4 @@
-//! The files of `src`, and the paths that their code names.
+//! The source files of all crates, and the paths that their code names.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -9,18 +9,17 @@ use regex::Regex;
 use super::{entries, root};
 
 pub(super) struct Source {
-    /// Relative to `src`.
+    /// The crate and the path below its `src`, such as `engine/plan.rs` or `serin/cli/mod.rs`.
     pub(super) path: String,
     pub(super) text: String,
     /// Whether it is compiled only for tests.
     pub(super) is_test: bool,
 }
 
-/// A path in the code, such as `crate::git::Revision` or `std::fs`.
+/// A path in the code, such as `serin_git::Revision` or `std::fs`.
 pub(super) struct UsedPath {
-    /// Without `self` and `super`.
+    /// Without `crate`, `self` and `super`.
     pub(super) path: String,
-    pub(super) is_re_export: bool,
     /// File, line and path.
     pub(super) place: String,
 }
@@ -29,18 +28,12 @@ impl UsedPath {
     pub(super) fn is_in(&self, parent: &str) -> bool {
         self.path.strip_prefix(parent).is_some_and(|rest| rest.is_empty() || rest.starts_with("::"))
     }
-
-    /// The name that follows `parent`.
-    pub(super) fn below(&self, parent: &str) -> Option<&str> {
-        self.path.strip_prefix(parent)?.strip_prefix("::")?.split("::").next()
-    }
 }
 
 impl Source {
-    /// The path of its module, such as `crate::git::remote`.
+    /// The path of its module, such as `serin_git::remote`.
     pub(super) fn module(&self) -> String {
-        let parts = self.path.trim_end_matches(".rs").split('/').filter(|part| !["mod", "lib"].contains(part));
-        ["crate"].into_iter().chain(parts).collect::<Vec<_>>().join("::")
+        module_of(self.path.trim_end_matches(".rs"))
     }
 
     /// Whether the file is the module `directory`, or in it.
@@ -68,7 +61,7 @@ impl Source {
     /// The lines of code that match.
     pub(super) fn find(&self, pattern: &Regex) -> Vec<String> {
         let found = self.code().filter(|(_, line)| pattern.is_match(line));
-        found.map(|(number, line)| format!("src/{}:{number}: {}", self.path, line.trim())).collect()
+        found.map(|(number, line)| format!("{}:{number}: {}", self.path, line.trim())).collect()
     }
 
     /// Each path that starts with a module or a crate, in a `use` or anywhere else.
@@ -85,8 +78,8 @@ impl Source {
             let Some(tree) = found.get(2).or(found.get(3)) else { continue };
             let line = code[..tree.start()].matches('\n').count() + 1;
             for path in flatten("", tree.as_str()).iter().map(|path| self.resolve(path)) {
-                let place = format!("src/{}:{line}: {path}", self.path);
-                paths.push(UsedPath { path, is_re_export: found.get(1).is_some(), place });
+                let place = format!("{}:{line}: {path}", self.path);
+                paths.push(UsedPath { path, place });
             }
         }
         paths
@@ -99,6 +92,7 @@ impl Source {
         let mut parts: Vec<&str> = module.split("::").filter(|_| is_relative).collect();
         for part in path.split("::") {
             match part {
+                "crate" => parts.extend(module.split("::").next()),
                 "self" => {}
                 "super" => drop(parts.pop()),
                 part => parts.push(part),
@@ -106,6 +100,13 @@ impl Source {
         }
         parts.join("::")
     }
+}
+
+/// The module or the item at a `path` that begins with the directory of its crate.
+pub(super) fn module_of(path: &str) -> String {
+    let parts = Vec::from_iter(path.split('/').filter(|part| !["mod", "lib"].contains(part)));
+    let prefix = if parts[0] == "serin" { "" } else { "serin_" };
+    format!("{prefix}{}", parts.join("::"))
 }
 
 /// The paths of a tree in a `use`: `a::b` and `a::c::d` of `a::{b, c::{d as e}}`.
@@ -125,16 +126,21 @@ fn flatten(prefix: &str, trees: &str) -> Vec<String> {
 
 /// All files, sorted by path.
 pub(super) fn sources() -> Vec<Source> {
-    let directory = root().join("src");
-    let (mut pending, mut sources) = (vec![directory.clone()], Vec::new());
-    while let Some(next) = pending.pop() {
-        for path in entries(&next) {
-            if path.is_dir() {
-                pending.push(path);
-            } else if path.extension().is_some_and(|extension| extension == "rs") {
-                let text = fs::read_to_string(&path).expect("a file");
-                let path = path.strip_prefix(&directory).expect("below it").to_str().expect("UTF-8").to_owned();
-                sources.push(Source { path, text, is_test: false });
+    let mut pending = vec![("serin".to_owned(), root().join("src"))];
+    for directory in entries(&root().join("crates")) {
+        let name = directory.file_name().expect("a name").to_str().expect("UTF-8");
+        if !["fuzz", "test-support"].contains(&name) {
+            pending.push((name.to_owned(), directory.join("src")));
+        }
+    }
+    let mut sources = Vec::new();
+    while let Some((parent, directory)) = pending.pop() {
+        for file in entries(&directory) {
+            let path = format!("{parent}/{}", file.file_name().expect("a name").display());
+            if file.is_dir() {
+                pending.push((path, file));
+            } else if path.ends_with(".rs") {
+                sources.push(Source { path, text: fs::read_to_string(&file).expect("a file"), is_test: false });
             }
         }
     }
@@ -164,8 +170,7 @@ pub(super) fn product() -> impl Iterator<Item = Source> {
 fn paths_are_found_in_groups_and_in_expressions_but_not_in_comments_or_tests() {
     let text = "//! git2::x\nmod own;\npub(crate) use own::A;\nuse super::super::{b::{self, C as D}, e};\n\
                 pub(in crate::a) fn f() { std::fs::read(); } // kube::x\n\n#[cfg(test)]\nmod tests {\n    use git2::x;\n}\n";
-    let source = Source { path: "a/b/mod.rs".to_owned(), text: text.to_owned(), is_test: false };
-    let paths: Vec<(String, bool)> = source.paths().into_iter().map(|used| (used.path, used.is_re_export)).collect();
-    let expected = ["crate::a::b::own::A", "crate::b", "crate::b::C", "crate::e", "std::fs::read"];
-    assert_eq!(paths, expected.map(|path| (path.to_owned(), path.ends_with('A'))));
+    let source = Source { path: "git/a/b/mod.rs".to_owned(), text: text.to_owned(), is_test: false };
+    let paths = Vec::from_iter(source.paths().into_iter().map(|used| used.path));
+    assert_eq!(paths, ["serin_git::a::b::own::A", "serin_git::b", "serin_git::b::C", "serin_git::e", "std::fs::read"]);
 }

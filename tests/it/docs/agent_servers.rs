@@ -9,7 +9,7 @@ use super::{check_or_update, files};
 
 const INTRODUCTION: &str = "# Agent servers
 
-<!-- Generated from src/detection/recipes. -->
+<!-- Generated from crates/measure/src/detection/recipes. -->
 
 `serin init` [detects](protocol-detection.md) these servers, and those with [A2A](agent-protocols.md#a2a). To configure a test yourself, copy
 the settings into its metric. [Agent protocols](agent-protocols.md) explains the fields.
@@ -27,6 +27,6 @@ fn the_page_of_servers_is_generated_from_the_recipes() {
             recipe["about"].as_str().unwrap()
         )
     };
-    let sections = BTreeSet::from_iter(files("src/detection/recipes", "yaml").into_iter().map(section));
+    let sections = BTreeSet::from_iter(files("crates/measure/src/detection/recipes", "yaml").into_iter().map(section));
     check_or_update("reference/agent-servers.md", &(INTRODUCTION.to_owned() + &String::from_iter(sections)));
 }

@@ -9,7 +9,7 @@ use crate::cli::program;
 
 const INTRODUCTION: &str = "# Commands
 
-<!-- Generated from the output of `serin COMMAND --help`. Edit the help in src/cli and src/settings/list.rs. -->
+<!-- Generated from the output of `serin COMMAND --help`. Edit the help in src/cli and crates/controller/src/settings/list.rs. -->
 
 This page has the output of `--help` for each command. `-h` prints a summary that omits the credential flags. All commands accept `--log-format` and
 `--log-level`, which are listed only under [`serin`](#serin).

@@ -74,7 +74,7 @@ fn the_guides_stay_short() {
 
 #[test]
 fn code_and_manifests_name_only_current_pages_and_headings() {
-    let directories = ["src", "deploy", "examples", "policies"];
+    let directories = ["src", "crates", "deploy", "examples", "policies"];
     let extensions = ["rs", "html", "yaml", "json", "tpl", "txt", "py"];
     let named_in = directories.iter().flat_map(|directory| extensions.iter().flat_map(|it| files(directory, it)));
     let text: String = named_in.map(|file| fs::read_to_string(file).unwrap()).collect();

@@ -1,4 +1,4 @@
-//! `docs/reference/monitoring.md` has the metrics that `src/telemetry` registers.
+//! `docs/reference/monitoring.md` has the metrics that `crates/controller/src/telemetry` registers.
 //!
 //! The tests read the code, because `/metrics` leaves out a metric until it has a series.
 
@@ -29,7 +29,7 @@ impl Registered {
 }
 
 fn registered() -> BTreeMap<String, Registered> {
-    let files = product_code("src/telemetry");
+    let files = product_code("crates/controller/src/telemetry");
     let all = files.concat();
     let call = Regex::new(r#"\.register\(\s*"(\w+)",[^;]*?(\w+)(?:\.clone\(\)|\.family\(\))?,?\s*\);"#).unwrap();
     let mut metrics = BTreeMap::new();

@@ -94,11 +94,14 @@ fn files(directory: &str, extension: &str) -> Vec<PathBuf> {
     paths.filter(|path| path.extension().is_some_and(|found| found == extension)).collect()
 }
 
-/// The code of each file below a directory of `src`, without tests and comment lines. A string that
+/// The code of each file below a directory, without tests and comment lines. A string that
 /// continues on the next line is joined.
 fn product_code(directory: &str) -> Vec<String> {
     let continuation = Regex::new(r"\\\n\s*").unwrap();
-    let is_test = |path: &PathBuf| path.strip_prefix(ROOT).unwrap().to_str().unwrap().contains("tests");
+    let is_test = |path: &PathBuf| {
+        let path = path.strip_prefix(ROOT).unwrap().to_str().unwrap();
+        ["tests", "test-support", "crates/fuzz"].iter().any(|part| path.contains(part))
+    };
     let code = |path: PathBuf| {
         let text = fs::read_to_string(path).unwrap();
         let lines = text.split("#[cfg(test)]\nmod tests {").next().unwrap().lines();

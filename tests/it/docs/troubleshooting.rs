@@ -11,57 +11,56 @@ const MOST_PLACES: usize = 5;
 /// A string with fewer words is a name, or only joins other messages.
 const FEWEST_WORDS: usize = 3;
 
-/// The code that writes blocking messages: a directory or a file in `src`, or `file::function` if
-/// the file also has other texts.
+/// The code that writes blocking messages: a crate and a path below its `src`, with `::function`
+/// if the file also has other texts.
 const PLACES: &[&str] = &[
     // A rollout does not start or advance.
-    "rollout/rules/waiting.rs::cause_and_words",
-    "rollout/rules/waiting.rs::fmt",
-    "rollout/rules/after.rs",
-    "rollout/rules/pack_content.rs::why_refused",
-    "rollout/rules/measuring.rs",
-    "rollout/rules/conversations.rs::new",
-    "rollout/input/context.rs",
-    "rollout/input/deployed.rs::rival_autoscaler",
-    "rollout/input/version.rs",
-    "rollout/writes/readiness_gate.rs",
-    "rollout/writes/rendering.rs::check_origin",
-    "rollout/routing/gateway",
-    "rollout/routing/istio/external.rs",
-    "rollout/routing/istio/mod.rs",
+    "engine/rules/waiting.rs::cause_and_words",
+    "engine/rules/waiting.rs::fmt",
+    "engine/rules/after.rs",
+    "engine/rules/pack_content.rs::why_refused",
+    "engine/rules/measuring.rs",
+    "engine/rules/conversations.rs::conversation_request",
+    "engine/input/context.rs",
+    "engine/input/deployed.rs::rival_autoscaler",
+    "engine/input/version.rs",
+    "engine/writes/readiness_gate.rs",
+    "engine/writes/rendering.rs::check_origin",
+    "engine/routing/gateway",
+    "engine/routing/istio/external.rs",
+    "engine/routing/istio/mod.rs",
     "api/routing/gateway",
     // A followed Deployment is refused or not guarded.
-    "reconcile/follow/live.rs",
+    "controller/reconcile/follow/live.rs",
     "manifest/workload/followed.rs",
     "manifest/workload/mod.rs::choose_service",
     "manifest/workload/mod.rs::complete",
-    "rollout/status/guarded.rs::problem",
-    "rollout/status/first_version.rs::problem",
-    "rollout/status/verdict/findings.rs",
-    "rollout/status/verdict/released.rs",
-    "rollout/status/outage.rs::problem",
-    "rollout/status/outage.rs::describe",
-    "rollout/status/outage.rs::finding",
+    "engine/status/guarded.rs::problem",
+    "engine/status/first_version.rs::problem",
+    "engine/status/verdict/findings.rs",
+    "engine/status/verdict/released.rs",
+    "engine/status/outage.rs::problem",
+    "engine/status/outage.rs::describe",
+    "engine/status/outage.rs::finding",
     // A revert or another decision is not committed.
-    "blame",
-    "follow/revert_scope.rs",
-    "reconcile/decisions",
-    "reconcile/sources/request_book.rs",
-    "rollout/input/git.rs",
-    "rollout/status/report.rs::waiting_for",
-    "rollout/status/report.rs::not_pushed",
-    "rollout/status/revert.rs::reverting",
-    "rollout/status/revert.rs::not_reverting",
-    "decision/candidate.rs",
-    "decision/content.rs",
-    "decision/edit",
-    "decision/promote.rs::plan",
-    "decision/revert.rs",
-    "decision/trigger.rs::plan",
-    "render/revert/mod.rs",
-    "render/overlay.rs",
-    "render/kustomize/restore.rs",
-    "render/kustomize/write_back.rs",
+    "revert/blame",
+    "controller/reconcile/decisions",
+    "controller/reconcile/sources/request_book.rs",
+    "engine/input/git.rs",
+    "engine/status/report.rs::waiting_for",
+    "engine/status/report.rs::not_pushed",
+    "engine/status/revert.rs::reverting",
+    "engine/status/revert.rs::not_reverting",
+    "manifest/decision/candidate.rs",
+    "manifest/decision/content.rs",
+    "manifest/decision/edit",
+    "manifest/decision/promote.rs::plan",
+    "manifest/decision/revert.rs",
+    "manifest/decision/trigger.rs::plan",
+    "revert/render/revert/mod.rs",
+    "revert/render/overlay.rs",
+    "revert/render/kustomize/restore.rs",
+    "revert/render/kustomize/write_back.rs",
 ];
 
 /// How the other strings in these places begin. None of them is shown as a message of its own.
@@ -165,7 +164,7 @@ fn is_message(text: &str) -> bool {
 fn messages_in(place: &str) -> Vec<String> {
     let mut parts = place.split("::");
     let path = parts.next().unwrap();
-    let whole = code_in(&format!("src/{path}"));
+    let whole = code_in(&format!("crates/{}", path.replacen('/', "/src/", 1)));
     let code = match parts.next() {
         Some(name) => functions(&whole, name).unwrap_or_else(|| panic!("{place} not found")),
         None => whole,
@@ -188,7 +187,7 @@ fn is_known(quoted: &str, code: &str) -> bool {
 #[test]
 fn each_quoted_message_is_in_the_code() {
     let page = page("guides/troubleshooting.md");
-    let code = code_in("src");
+    let code = code_in("src") + &code_in("crates");
     let fragments = quoted_fragments(&page);
     assert!(!fragments.is_empty());
     assert!(!is_known("not found", &code) && !is_known("pods of ... have vanished", &code));
@@ -221,13 +220,13 @@ fn each_blocking_message_is_on_the_page() {
 /// The variants of `Reason` that make an agent `Degraded`, in alphabetical order. The type is
 /// private, so they come from its source.
 fn degraded_reasons() -> Vec<String> {
-    let conditions = code_in("src/api/conditions.rs");
+    let conditions = code_in("crates/api/src/conditions.rs");
     let variants = find_all(r"(?s)enum Reason \{(.*?)\n\}", &conditions)[0];
     let mut reasons = find_all(r"(?m)^ +(\w+),$", variants);
     // The code names some reasons as problems, and the list must not hide them.
     let predicates = ["stops_rollout", "is_outage", "is_failure"].map(|name| functions(&conditions, name).expect(name));
     let predicates = predicates.concat();
-    let status = code_in("src/rollout/status");
+    let status = code_in("crates/engine/src/status");
     let mut problems = find_all(r"Self::(\w+)", &predicates);
     problems.extend(find_all(r"StatusProblem::new\(\s*Reason::(\w+)", &status));
     for other in OTHER_REASONS {

@@ -4,7 +4,7 @@
 //! of several rollouts. The files of a release never change. Those of the current version must be
 //! what it writes.
 //!
-//! `src/reconcile/tests/releases` tests the subdirectories, and `states.yaml`.
+//! `tests/simulations/releases` tests the subdirectories, and `states.yaml`.
 
 mod c76c927;
 mod fixtures;

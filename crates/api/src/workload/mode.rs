@@ -1,6 +1,6 @@
 //! The two modes of a rollout, and what follows from them.
 //!
-//! `rollout/engine.rs` selects the state machine of a mode, and `rollout/status/mode.rs` the parts
+//! `engine/engine.rs` selects the state machine of a mode, and `engine/status/mode.rs` the parts
 //! of its status. `mode_words` has what differs in messages. The shell asks for the
 //! [`tested_workload`](super::tested_workload).
 

@@ -10,7 +10,7 @@
 use super::workload_kind;
 use serin_base::object::Object;
 
-/// How a candidate is kept from users. `rollout/rules/isolation` has a file for each way.
+/// How a candidate is kept from users. `engine/rules/isolation` has a file for each way.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Isolation {
     /// Serin narrows the selector of the Service to the stable pods.

@@ -455,7 +455,7 @@ mod tests {
                 std::fs::write(&path, &schema).unwrap();
             }
             let found = std::fs::read_to_string(path).unwrap();
-            assert_eq!(found, schema, "write it with UPDATE_SCHEMA=1 cargo test --lib settings::list");
+            assert_eq!(found, schema, "write it with UPDATE_SCHEMA=1 cargo test -p serin-controller settings::list");
         }
     }
 

@@ -148,13 +148,13 @@ mod tests {
 
     #[test]
     fn the_schema_file_is_up_to_date() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/src/simulation/scenario.schema.json");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/schemas/scenario.schema.json");
         let schema = serde_json::to_string_pretty(&schemars::schema_for!(Scenario)).unwrap() + "\n";
         if std::env::var_os("UPDATE_SCHEMA").is_some() {
             std::fs::write(path, &schema).unwrap();
         }
         let found = std::fs::read_to_string(path).unwrap_or_default();
-        assert_eq!(found, schema, "write it with UPDATE_SCHEMA=1 cargo test --lib simulation");
+        assert_eq!(found, schema, "write it with UPDATE_SCHEMA=1 cargo test -p serin-controller simulation");
     }
 
     #[test]

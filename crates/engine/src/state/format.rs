@@ -3,7 +3,8 @@
 use serde::{Serialize, Serializer};
 use serde_json::json;
 
-/// The format of the state and of the status branch. [`stored`](crate::stored) migrates earlier ones.
+/// The format of the state and of the status branch. [`stored`](crate::stored) migrates earlier
+/// ones.
 pub const FORMAT_VERSION: u64 = 2;
 
 /// Keeps the order that the status branch has, so that an upgrade rewrites no file there.

@@ -149,8 +149,8 @@ impl RolloutState {
         }
     }
 
-    /// If the last proven version has no pod fields, takes them from the `live` agent. An agent gets
-    /// its steps, or comes into git, after that version was proven.
+    /// If the last proven version has no pod fields, takes them from the `live` agent. An agent
+    /// gets its steps, or comes into git, after that version was proven.
     pub fn assume_pods_of(&mut self, live: &Object) {
         if self.last_proven().is_some_and(|last| !last.has_pods())
             && has_steps(live)

@@ -7,8 +7,9 @@
 //!
 //! 1. Add a file here that implements [`GitHost`] and has a `HostProgram`, and append that to
 //!    `HOSTS`. The settings, the help and the hints take its name from there.
-//! 2. Write the schema of the Helm chart again: `UPDATE_SCHEMA=1 cargo test --lib settings::list`.
-//! 3. If its webhooks carry their signature or token in a new header, add that to `web/hook.rs`.
+//! 2. Write the schema of the Helm chart again:
+//!    `UPDATE_SCHEMA=1 cargo test -p serin-controller settings::list`.
+//! 3. If its webhooks carry their signature or token in a new header, add that to `hook.rs`.
 
 pub mod allowance;
 mod api;

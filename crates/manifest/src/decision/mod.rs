@@ -2,7 +2,7 @@
 //!
 //! Each kind of decision has a file: `promote`, `roll_back`, `revert`, `settle`, `trigger` and
 //! `reveal_base`. To add a kind, add a file, and a variant in a successor of the released
-//! [`Outcome`]. `rollout/rules/decision.rs` decides when it is due.
+//! [`Outcome`]. `engine/rules/decision.rs` decides when it is due.
 //!
 //! [`by_hand`] has the edits of the commands that people use instead, such as `serin promote`.
 //!

@@ -2,7 +2,7 @@
 //!
 //! The pass over an agent only queues the messages in memory. [`Task::Announce`] and
 //! [`Task::Notify`] wait for the servers. An outcome stays in the state of its agent until they
-//! have delivered it (`rollout/rules/untold.rs`). All else is told at most once.
+//! have delivered it (`engine/rules/untold.rs`). All else is told at most once.
 
 pub mod commit_page;
 mod announce;
