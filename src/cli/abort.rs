@@ -22,7 +22,7 @@ use serin_report::RolloutOutcome;
 use serin_report::abort_notes::abort_notes;
 use serin_report::status::AgentStatus;
 
-pub const EXAMPLES: &str = "\
+pub(crate) const EXAMPLES: &str = "\
 Examples:
   serin abort shop/bot
   serin abort shop/bot --in-cluster
@@ -32,7 +32,7 @@ Examples:
 ///
 /// # Errors
 /// If there is no candidate, or the commit cannot be made or pushed.
-pub fn run(args: &CommitArgs, given: &GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
+pub(crate) fn run(args: &CommitArgs, given: &GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
     let flags = [
         ("namespace", args.namespace.as_deref()),
         ("context", given.text("kubernetes.context")),
@@ -49,7 +49,7 @@ pub fn run(args: &CommitArgs, given: &GivenSettings, environment: &Environment) 
 
 /// Flags of `serin abort`.
 #[derive(Debug, clap::Args)]
-pub struct AbortArgs {
+pub(crate) struct AbortArgs {
     /// Abort immediately by annotating the agent, without git or a confirmation prompt; Serin
     /// commits the rollback
     #[arg(long, conflicts_with_all = ["no_push", "pull_request"])]

@@ -17,12 +17,12 @@ use serin_controller::telemetry::start_logging;
 #[command(args(setting_flags("serin").into_iter().map(|flag| flag.global(true))))]
 pub struct Cli {
     #[command(subcommand)]
-    pub command: Command,
+    pub(crate) command: Command,
 }
 
 /// The commands, in the order of use.
 #[derive(Debug, Subcommand)]
-pub enum Command {
+pub(crate) enum Command {
     /// Show three example rollouts in about a minute, without a cluster
     Demo(demo::DemoArgs),
     /// Set up canary rollouts for an existing Deployment, kustomization or Helm chart

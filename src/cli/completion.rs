@@ -6,7 +6,7 @@ use clap_complete::{Shell, generate};
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::print_result;
 
-pub const EXAMPLES: &str = "\
+pub(crate) const EXAMPLES: &str = "\
 Examples:
   source <(serin completion bash)
   serin completion zsh > \"${fpath[1]}/_serin\"
@@ -14,17 +14,17 @@ Examples:
 
 /// Flags of `serin completion`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct CompletionArgs {
+pub(crate) struct CompletionArgs {
     /// Shell: bash, zsh, fish, elvish or powershell
     #[arg(value_enum, hide_possible_values = true, value_name = "SHELL")]
-    pub shell: Shell,
+    pub(crate) shell: Shell,
 }
 
 /// Prints the script for `command`.
 ///
 /// # Errors
 /// If stdout cannot be written.
-pub fn run(args: &CompletionArgs, mut command: Command) -> Result<ExitStatus, Failure> {
+pub(crate) fn run(args: &CompletionArgs, mut command: Command) -> Result<ExitStatus, Failure> {
     let mut script = Vec::new();
     generate(args.shell, &mut command, "serin", &mut script);
     print_result(&String::from_utf8_lossy(&script))?;

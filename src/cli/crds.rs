@@ -11,14 +11,14 @@ Examples:
 
 /// Flags of `serin crds`.
 #[derive(Debug, clap::Args)]
-pub struct CrdsArgs {
+pub(crate) struct CrdsArgs {
     /// Also print the Provider and ToolRegistry CRDs
     #[arg(long)]
-    pub all: bool,
+    pub(crate) all: bool,
 }
 
 /// Prints the CustomResourceDefinitions as one YAML stream.
-pub fn print(args: &CrdsArgs) -> Result<ExitStatus, Failure> {
+pub(crate) fn print(args: &CrdsArgs) -> Result<ExitStatus, Failure> {
     let files = crds::all().into_iter().chain(crds::optional().into_iter().filter(|_| args.all));
     print_result(&Vec::from_iter(files.map(|(_, text)| text)).join("---\n"))?;
     Ok(ExitStatus::Ok)

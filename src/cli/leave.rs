@@ -36,7 +36,7 @@ const LEASE_WAIT: Duration = Duration::from_secs(13);
 /// Flags of `serin leave`.
 #[derive(Debug, clap::Args)]
 #[command(args(setting_flags("leave")))]
-pub struct LeaveArgs {
+pub(crate) struct LeaveArgs {
     /// Manifest directory in a git clone
     #[arg(value_name = "PATH", default_value = ".")]
     directory: String,

@@ -4,28 +4,28 @@
 //! the daemon changes.
 
 pub mod abort;
-pub mod check;
+pub(crate) mod check;
 pub mod command;
 pub mod commit;
 pub mod common;
-pub mod completion;
-pub mod crds;
-pub mod demo;
-pub mod diff;
-pub mod doctor;
-pub mod eval;
+pub(crate) mod completion;
+pub(crate) mod crds;
+pub(crate) mod demo;
+pub(crate) mod diff;
+pub(crate) mod doctor;
+pub(crate) mod eval;
 mod init;
 mod leave;
-pub mod pack;
-pub mod preview;
+pub(crate) mod pack;
+pub(crate) mod preview;
 pub mod promote;
 pub mod resume;
 pub mod retry;
-pub mod run;
+pub(crate) mod run;
 pub mod status;
 mod suspend;
 pub mod test;
-pub mod ui;
+pub(crate) mod ui;
 pub mod wait;
 
 use std::path::Path;
@@ -36,7 +36,8 @@ use crate::cli::command::definition;
 use crate::cli::exit::{ExitStatus, Failure};
 use serin_controller::settings::{Environment, GivenSettings};
 
-pub use common::{exit, output};
+pub use common::exit;
+pub(crate) use common::output;
 
 /// Runs the command of this process.
 pub fn main() -> ExitStatus {

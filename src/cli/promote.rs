@@ -15,23 +15,15 @@ use serin_manifest::decision::by_hand;
 use serin_manifest::decision::by_hand::ManualEdit;
 use serin_report::AgentHealth;
 
-pub const EXAMPLES: &str = "\
+pub(crate) const EXAMPLES: &str = "\
 Examples:
   serin promote shop/bot --dry-run       show the commit and its effect on traffic
   serin promote shop/bot --after-tests   release a hotfix
   serin resume shop/bot                  end only the current pause";
 
-/// Commits the promotion of a candidate.
-///
-/// # Errors
-/// If there is no candidate, or the commit cannot be made or pushed.
-pub fn run(args: &CommitArgs, given: &GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
-    PromoteArgs { after_tests: false, common: args.clone() }.run(given, environment)
-}
-
 /// Flags of `serin promote`.
 #[derive(Debug, clap::Args)]
-pub struct PromoteArgs {
+pub(crate) struct PromoteArgs {
     /// Run the analyses at weight 0 first, and skip only the other steps
     #[arg(long)]
     after_tests: bool,

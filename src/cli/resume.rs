@@ -12,7 +12,7 @@ use serin_engine::status::waits_for::WaitsFor;
 use serin_manifest::decision::by_hand;
 use serin_report::RolloutStatus;
 
-pub const EXAMPLES: &str = "\
+pub(crate) const EXAMPLES: &str = "\
 Examples:
   serin resume shop/bot --dry-run   show the commit and its effect on traffic
   serin promote shop/bot            skip all remaining steps";
@@ -27,7 +27,7 @@ const COMPARISON_NOTE: &str = "if the background analysis compares with stable, 
 ///
 /// # Errors
 /// If the rollout is not paused, or the commit cannot be made or pushed.
-pub fn run(args: &CommitArgs, given: &GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
+pub(crate) fn run(args: &CommitArgs, given: &GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
     commit::run(args, given, environment, &SteeringCommand::new(&plan))
 }
 

@@ -19,14 +19,14 @@ use serin_manifest::decision::by_hand::{ManualEdit, RemovedCandidate};
 use serin_manifest::decision::content::ContentReturn;
 use serin_report::RolloutOutcome;
 
-pub const EXAMPLES: &str = "\
+pub(crate) const EXAMPLES: &str = "\
 Examples:
   serin retry shop/bot                                 restart the version that was rolled back
   serin retry shop/bot --accept 'refunds take 7 days'  the same, without the tests that it failed";
 
 /// Flags of `serin retry`.
 #[derive(Debug, clap::Args)]
-pub struct RetryArgs {
+pub(crate) struct RetryArgs {
     #[command(flatten)]
     common: CommitArgs,
     /// Waive the cases and the comparison that this version failed, and say why. Required cases and

@@ -42,7 +42,7 @@ impl NamedAgent {
 
 /// Flags of `serin suspend`.
 #[derive(Debug, clap::Args)]
-pub struct SuspendArgs {
+pub(crate) struct SuspendArgs {
     #[command(flatten)]
     agent: NamedAgent,
     /// Reason for the suspension; the status shows up to 200 characters
@@ -52,7 +52,7 @@ pub struct SuspendArgs {
 
 /// Flags of `serin unsuspend`.
 #[derive(Debug, clap::Args)]
-pub struct UnsuspendArgs {
+pub(crate) struct UnsuspendArgs {
     #[command(flatten)]
     agent: NamedAgent,
     /// Overwrite manual changes without asking for confirmation

@@ -24,7 +24,7 @@ use serin_controller::simulation::{ScenarioResult, StateObserver};
 use serin_git::checkout::Checkout;
 use serin_git::working_tree::WorkingTree;
 
-pub const EXAMPLES: &str = "\
+pub(crate) const EXAMPLES: &str = "\
 Examples:
   serin test                       run all scenario files under the current directory
   serin test --update              update the expected timelines, for review with git diff
@@ -32,23 +32,23 @@ Examples:
 
 /// Flags of `serin test`.
 #[derive(Clone, Debug, Default, clap::Args)]
-pub struct TestArgs {
+pub(crate) struct TestArgs {
     /// Scenario files, or directories to search recursively [default: the current directory]
     #[arg(value_name = "PATH")]
-    pub paths: Vec<PathBuf>,
+    pub(crate) paths: Vec<PathBuf>,
 
     /// Update the expected timelines instead of comparing with them
     #[arg(long)]
-    pub update: bool,
+    pub(crate) update: bool,
 
     /// Output format: text or junit
     #[arg(short, long, value_enum, default_value_t = TestFormat::Text, hide_possible_values = true, value_name = "FORMAT")]
-    pub output: TestFormat,
+    pub(crate) output: TestFormat,
 }
 
 /// `--output`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub enum TestFormat {
+pub(crate) enum TestFormat {
     /// For people.
     #[default]
     Text,
@@ -78,7 +78,7 @@ enum TestFailure {
 ///
 /// # Errors
 /// If a path cannot be read, or there are no scenarios.
-pub fn run(args: &TestArgs, environment: &Environment) -> Result<ExitStatus, Failure> {
+pub(crate) fn run(args: &TestArgs, environment: &Environment) -> Result<ExitStatus, Failure> {
     let here = &environment.current_dir;
     let paths = if args.paths.is_empty() { vec![here.clone()] } else { args.paths.clone() };
     let mut scenarios = Vec::new();

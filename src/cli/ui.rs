@@ -30,7 +30,7 @@ use serin_controller::web::Server;
 use serin_git::Repository;
 use serin_io::clock::SystemClock;
 
-pub const EXAMPLES: &str = "\
+pub(crate) const EXAMPLES: &str = "\
 Examples:
   serin ui              show the agents in the cluster
   serin ui --repo .     include their history from this clone's status branch
@@ -53,18 +53,18 @@ const SLOW_FETCH: Duration = Duration::from_secs(30);
 #[command(mut_arg("branch", |arg| arg.help("Config branch to show prompts and commits from [default: the branch that Serin follows]")))]
 #[command(mut_arg("cluster-name", |arg| arg.help("Cluster whose status branch to read")))]
 #[command(mut_arg("status-branch", |arg| arg.help("Status branch [default: the only branch under serin/status/]")))]
-pub struct UiArgs {
+pub(crate) struct UiArgs {
     /// Port to listen on at 127.0.0.1; 0 selects a free port
     #[arg(long, value_name = "PORT", default_value_t = 8082)]
-    pub port: u16,
+    pub(crate) port: u16,
 
     /// Namespace to watch; cannot be used with --from-git [default: all namespaces]
     #[arg(short, long, value_name = "NAME", conflicts_with = "from_git")]
-    pub namespace: Option<String>,
+    pub(crate) namespace: Option<String>,
 
     /// Read the status branch instead of the cluster; pod counts are not available
     #[arg(long)]
-    pub from_git: bool,
+    pub(crate) from_git: bool,
 }
 
 type SharedReport = Arc<Mutex<SourcesReport>>;
@@ -73,7 +73,7 @@ type SharedReport = Arc<Mutex<SourcesReport>>;
 ///
 /// # Errors
 /// If the port is in use, or the cluster or the repository cannot be read at the start.
-pub fn run(args: &UiArgs, given: &GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
+pub(crate) fn run(args: &UiArgs, given: &GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
     let is_of_cluster = |key: &str| key.starts_with("kubernetes.");
     let unused = match (args.from_git, given.text("sources[].repo")) {
         (true, _) => given.first_flag(is_of_cluster).map(|flag| format!("{flag} cannot be used with --from-git")),

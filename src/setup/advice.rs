@@ -8,12 +8,12 @@ use serin_api::workload::main_container;
 use serin_base::object::{Kind, Object};
 use serin_manifest::workload::followed::is_read_live;
 
-pub fn helm_arguments() -> String {
+pub(crate) fn helm_arguments() -> String {
     format!("serin SERIN_CLONE/deploy/helm/serin -n serin --values {VALUES_FILE} --wait")
 }
 
 /// How to install Serin with the new values, or to upgrade it.
-pub fn install_steps(is_installed: bool, access: TokenAccess) -> String {
+pub(crate) fn install_steps(is_installed: bool, access: TokenAccess) -> String {
     let (verb, access) = match access {
         TokenAccess::ReadOnly => ("read", "read"),
         TokenAccess::Write => ("push to", "write"),
@@ -35,7 +35,7 @@ pub fn install_steps(is_installed: bool, access: TokenAccess) -> String {
     }
 }
 
-pub fn pre_stop_note(deployment: &Object) -> Option<String> {
+pub(crate) fn pre_stop_note(deployment: &Object) -> Option<String> {
     let template = &deployment.spec()["template"];
     if template.pointer(&format!("{}/lifecycle/preStop", main_container(template))).is_some() {
         return None;
@@ -46,7 +46,7 @@ pub fn pre_stop_note(deployment: &Object) -> Option<String> {
 }
 
 /// What changes for an app whose old and new version run side by side.
-pub fn two_version_notes(deployment: &Object, around: &[Arc<Object>]) -> Vec<String> {
+pub(crate) fn two_version_notes(deployment: &Object, around: &[Arc<Object>]) -> Vec<String> {
     let migrations = "stable keeps serving after a release has migrated a database, and a rollback undoes no migration; \
                       keep migrations compatible with the previous version, and add a test that reads the database";
     let mut reread = reread_config_maps(&deployment.spec()["template"]);

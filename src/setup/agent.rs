@@ -29,16 +29,16 @@ protocol: openai # POST /v1/chat/completions
 # http: { body: { question: "{{message}}" }, answerPath: "{.answer}" }"#;
 
 /// What the first comment of the file says that Serin does.
-pub const CANARY_PURPOSE: &str =
+pub(crate) const CANARY_PURPOSE: &str =
     "rolls out each edit of the pods of this Deployment, and of their ConfigMaps, in steps";
-pub const IN_PLACE_PURPOSE: &str = "tests this app after each release. Users get each release first";
+pub(crate) const IN_PLACE_PURPOSE: &str = "tests this app after each release. Users get each release first";
 
 /// When the comment on the analysis says that it runs.
-pub const CANARY_STEP: &str = "before the new version receives traffic";
-pub const IN_PLACE_STEP: &str = "while users get the new version";
+pub(crate) const CANARY_STEP: &str = "before the new version receives traffic";
+pub(crate) const IN_PLACE_STEP: &str = "while users get the new version";
 
 /// How many pods the steps of an autoscaled agent assume.
-pub const SCALED_PODS: u32 = 4;
+pub(crate) const SCALED_PODS: u32 = 4;
 
 /// Proxies in the cluster learn of a new pod within a second or two.
 const SHORT_DELAY: &str = "  annotations:
@@ -47,7 +47,7 @@ const SHORT_DELAY: &str = "  annotations:
 
 /// What decides how long the generated steps take.
 #[derive(Clone, Copy)]
-pub enum RolloutPace {
+pub(crate) enum RolloutPace {
     Canary {
         /// The weight of the pause. `None`: there is no pause.
         share: Option<Weight>,
@@ -87,7 +87,7 @@ impl RolloutPace {
 
 /// The file `name` with the AgentRuntime of a `deployment` and its tests, and the files of the
 /// `quality_gate`. `workload` has the first lines of the spec.
-pub fn agent_files(
+pub(crate) fn agent_files(
     name: &str,
     deployment: &Object,
     workload: &str,
@@ -145,7 +145,7 @@ pub fn agent_files(
 }
 
 /// The weight of a quarter of the pods, rounded up to a whole pod. `None`: there is only one pod.
-pub fn first_share(pods: u32) -> Option<Weight> {
+pub(crate) fn first_share(pods: u32) -> Option<Weight> {
     let candidate = pods.div_ceil(4);
     (pods > 1).then(|| Weight::from_pods(candidate, pods - candidate))
 }

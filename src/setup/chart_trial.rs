@@ -16,17 +16,17 @@ use serin_revert::render::CHART_FILE;
 /// How much of an error of Helm a note has.
 const MAX_ERROR: usize = 300;
 
-pub struct ChartTrial<'a> {
-    pub team: &'a TeamRepository<'a>,
+pub(crate) struct ChartTrial<'a> {
+    pub(crate) team: &'a TeamRepository<'a>,
     /// The directory of the chart.
-    pub chart: &'a str,
+    pub(crate) chart: &'a str,
     /// The live Deployment.
-    pub deployment: &'a Object,
+    pub(crate) deployment: &'a Object,
 }
 
 impl ChartTrial<'_> {
     /// Whether the Deployment has the label of this chart, or the chart renders it.
-    pub fn makes_deployment(&self) -> bool {
+    pub(crate) fn makes_deployment(&self) -> bool {
         let metadata = self.team.documents(&TreePath::new(below(self.chart, CHART_FILE))).pop().unwrap_or_default();
         let label = metadata["name"]
             .as_str()
@@ -36,26 +36,26 @@ impl ChartTrial<'_> {
             || self.render(&[]).iter().any(|object| self.is_deployment(object))
     }
 
-    pub fn gives_live_image(&self, values: &[Value]) -> bool {
+    pub(crate) fn gives_live_image(&self, values: &[Value]) -> bool {
         self.render(values)
             .iter()
             .any(|object| self.is_deployment(object) && image_of(object) == image_of(self.deployment))
     }
 
     /// Whether a `rendered` object is the live Deployment, with any tag.
-    pub fn is_deployment(&self, rendered: &Object) -> bool {
+    pub(crate) fn is_deployment(&self, rendered: &Object) -> bool {
         rendered.is_of(&self.deployment.kind())
             && rendered.name() == self.deployment.name()
             && ImageRef::parse(&image_of(rendered)).name == ImageRef::parse(&image_of(self.deployment)).name
     }
 
     /// The objects with these `values`, of which the last wins. Empty if Helm is missing or fails.
-    pub fn render(&self, values: &[Value]) -> Vec<Object> {
+    pub(crate) fn render(&self, values: &[Value]) -> Vec<Object> {
         self.try_render(values).unwrap_or_default()
     }
 
     /// Says why Helm cannot render the chart with these `values`, if it cannot.
-    pub fn failure(&self, values: &[Value]) -> Option<String> {
+    pub(crate) fn failure(&self, values: &[Value]) -> Option<String> {
         let (chart, why) = (self.chart, self.try_render(values).err()?);
         let advice = if why.contains("dependenc") {
             format!("; run `helm dependency build {chart}`, delete the new files, and try again")

@@ -16,12 +16,12 @@ use serin_revert::render::CHART_FILE;
 const RELEASE_KINDS: [&str; 3] = ["Application", "HelmRelease", "Kustomization"];
 
 /// A Deployment, and the objects that deploy it and other apps.
-pub struct DeployedApp<'a> {
-    pub deployment: &'a Object,
+pub(crate) struct DeployedApp<'a> {
+    pub(crate) deployment: &'a Object,
     /// The live objects around the Deployment, which include its own release.
-    pub live: &'a [Arc<Object>],
+    pub(crate) live: &'a [Arc<Object>],
     /// The Applications, HelmReleases and Deployments of the whole cluster.
-    pub releases: &'a [Arc<Object>],
+    pub(crate) releases: &'a [Arc<Object>],
 }
 
 /// The Application, HelmRelease or Flux Kustomization of an app.

@@ -15,24 +15,24 @@ use serin_manifest::decision::edit::{ObjectInFile, find_object, read_objects};
 use serin_manifest::{DEFAULT_MAX_FILE_BYTES, is_manifest};
 
 /// A file to write.
-pub struct PlannedFile {
-    pub path: String,
-    pub text: Vec<u8>,
+pub(crate) struct PlannedFile {
+    pub(crate) path: String,
+    pub(crate) text: Vec<u8>,
 }
 
 impl PlannedFile {
-    pub fn new(path: impl Into<String>, text: impl Into<Vec<u8>>) -> Self {
+    pub(crate) fn new(path: impl Into<String>, text: impl Into<Vec<u8>>) -> Self {
         Self { path: path.into(), text: text.into() }
     }
 }
 
 /// Moves files into a directory.
-pub fn in_directory(directory: &str, files: Vec<PlannedFile>) -> Vec<PlannedFile> {
+pub(crate) fn in_directory(directory: &str, files: Vec<PlannedFile>) -> Vec<PlannedFile> {
     files.into_iter().map(|file| PlannedFile::new(below(directory, &file.path), file.text)).collect()
 }
 
 /// The kinds of the objects in these files.
-pub fn kinds_in(files: &[PlannedFile]) -> BTreeSet<Kind> {
+pub(crate) fn kinds_in(files: &[PlannedFile]) -> BTreeSet<Kind> {
     let yaml = files.iter().map(|file| (TreePath::new(&file.path), file.text.clone())).collect();
     plain_objects(&yaml, "").iter().map(|object| object.kind()).collect()
 }
@@ -41,7 +41,7 @@ pub fn kinds_in(files: &[PlannedFile]) -> BTreeSet<Kind> {
 ///
 /// # Errors
 /// If several files have it, as those of two environments can.
-pub fn file_with<'a>(
+pub(crate) fn file_with<'a>(
     yaml: &'a YamlFiles,
     key: &ObjectKey,
 ) -> Result<Option<(&'a TreePath, ObjectInFile<'a>)>, SetupError> {
@@ -55,7 +55,7 @@ pub fn file_with<'a>(
 }
 
 /// Changes an object in the file that has it, and keeps the rest of that file.
-pub fn edit_object(
+pub(crate) fn edit_object(
     yaml: &YamlFiles,
     key: &ObjectKey,
     change: impl FnOnce(&mut Object),
@@ -68,12 +68,12 @@ pub fn edit_object(
 }
 
 /// The objects of the files that need no rendering.
-pub fn plain_objects(yaml: &YamlFiles, default_namespace: &str) -> Vec<Arc<Object>> {
+pub(crate) fn plain_objects(yaml: &YamlFiles, default_namespace: &str) -> Vec<Arc<Object>> {
     let files = yaml.iter().filter_map(|(path, text)| read_objects(path, text, default_namespace).ok());
     files.flatten().map(Arc::new).collect()
 }
 
-pub fn yaml_files(root: &Path, directory: &str) -> Result<YamlFiles, SetupError> {
+pub(crate) fn yaml_files(root: &Path, directory: &str) -> Result<YamlFiles, SetupError> {
     let mut listed = WorkingTreeFiles::default();
     let result = WorkingTree::around(root).and_then(|tree| tree.list(root, &mut listed));
     result.map_err(|error| SetupError::Invalid(Chain(&error).to_string()))?;
@@ -85,7 +85,7 @@ pub fn yaml_files(root: &Path, directory: &str) -> Result<YamlFiles, SetupError>
     Ok(listed.files.into_iter().map(|(path, place)| (path, read(&place))).collect())
 }
 
-pub fn refuse_existing(root: &Path, paths: impl IntoIterator<Item: AsRef<str>>) -> Result<(), SetupError> {
+pub(crate) fn refuse_existing(root: &Path, paths: impl IntoIterator<Item: AsRef<str>>) -> Result<(), SetupError> {
     let Some(path) = paths.into_iter().find(|path| root.join(path.as_ref()).symlink_metadata().is_ok()) else {
         return Ok(());
     };

@@ -7,15 +7,15 @@ use serde_json::Value;
 use serin_base::object::{Kind, Object};
 use serin_manifest::workload::followed::{is_read_live, used_by_pods};
 
-pub const OFFER: &str = "to test the app after each release instead, add --in-place";
+pub(crate) const OFFER: &str = "to test the app after each release instead, add --in-place";
 
-pub const UNGRADED_QUESTIONS: &str = "in place, the judge grades only the tests of the rules; \
+pub(crate) const UNGRADED_QUESTIONS: &str = "in place, the judge grades only the tests of the rules; \
     for the drafted questions, Serin only compares the responses with those of the last good release, so remove most of them";
 
 /// The length of the suffix that kustomize gives a generated ConfigMap.
 const HASH_LENGTH: usize = 10;
 
-pub fn notes(workload: &Object, around: &[Arc<Object>]) -> Vec<String> {
+pub(crate) fn notes(workload: &Object, around: &[Arc<Object>]) -> Vec<String> {
     let scope = "users get each release first; Serin then tests it, and tells you to revert it if it fails";
     let mut notes = vec![scope.to_owned()];
     if restarts_after_edits(workload) {

@@ -15,17 +15,17 @@ use serin_manifest::decision::edit::render_object;
 
 /// What the ingress routes of a Service add to the plan. Empty if there are none.
 #[derive(Default)]
-pub struct IngressSetup {
+pub(crate) struct IngressSetup {
     /// `spec.rollout.trafficRouting`.
-    pub traffic_routing: Option<Value>,
-    pub destination_rule: Option<Object>,
+    pub(crate) traffic_routing: Option<Value>,
+    pub(crate) destination_rule: Option<Object>,
     /// The step in which the user changes the routes.
-    pub first_step: String,
-    pub notes: Vec<String>,
+    pub(crate) first_step: String,
+    pub(crate) notes: Vec<String>,
 }
 
 impl IngressSetup {
-    pub fn find(service: &AgentKey, objects: &[Arc<Object>], values: &SerinValues) -> Self {
+    pub(crate) fn find(service: &AgentKey, objects: &[Arc<Object>], values: &SerinValues) -> Self {
         if !values.allows_istio() {
             return Self::default();
         }

@@ -10,13 +10,13 @@ use serin_manifest::decision::edit::read_documents;
 use serin_revert::render::{CHART_FILE, KUSTOMIZATION_FILES, resolve};
 
 /// The directory of the source, beside a chart or a kustomization.
-pub const OWN_DIRECTORY: &str = "serin";
+pub(crate) const OWN_DIRECTORY: &str = "serin";
 
 /// The kinds with which another tool defines a release.
-pub const DEPLOYERS: [&str; 4] = ["Application", "ApplicationSet", "HelmChart", "HelmRelease"];
+pub(crate) const DEPLOYERS: [&str; 4] = ["Application", "ApplicationSet", "HelmChart", "HelmRelease"];
 
 /// The kinds that can run an agent, and that Serin cannot roll out.
-pub const OTHER_WORKLOADS: [&str; 8] = [
+pub(crate) const OTHER_WORKLOADS: [&str; 8] = [
     "Agent",
     "DaemonSet",
     "DeploymentConfig",
@@ -39,14 +39,14 @@ fn kind_pattern(kinds: &[&str]) -> Regex {
 }
 
 /// The first file with an object of Argo CD or Flux.
-pub fn file_of_gitops_tool(files: &YamlFiles) -> Option<&TreePath> {
+pub(crate) fn file_of_gitops_tool(files: &YamlFiles) -> Option<&TreePath> {
     let api = Regex::new(r"(helm|kustomize)\.toolkit\.fluxcd\.io/v").expect("a valid pattern");
     let application = kind_pattern(&["Application", "ApplicationSet"]);
     files.iter().find(|(_, text)| api.is_match(text) || application.is_match(text)).map(|(file, _)| file)
 }
 
 /// The hint for an agent that an object of this kind runs.
-pub fn why_unsupported(kind: &str) -> &'static str {
+pub(crate) fn why_unsupported(kind: &str) -> &'static str {
     if DEPLOYERS.contains(&kind) {
         "Serin reads no chart or values from this object; it needs the chart or the manifests in this repository"
     } else if kind == "StatefulSet" {
@@ -58,7 +58,7 @@ pub fn why_unsupported(kind: &str) -> &'static str {
 
 /// What makes the manifests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Packaging {
+pub(crate) enum Packaging {
     Chart,
     Kustomization,
     Plain,
@@ -66,7 +66,7 @@ pub enum Packaging {
 
 impl Packaging {
     /// The setting `build`.
-    pub fn build(self) -> Option<&'static str> {
+    pub(crate) fn build(self) -> Option<&'static str> {
         match self {
             Self::Chart => Some("helm"),
             Self::Kustomization => Some("kustomize"),
@@ -76,20 +76,20 @@ impl Packaging {
 }
 
 /// The YAML and JSON files of a repository.
-pub type YamlFiles = BTreeMap<TreePath, Vec<u8>>;
+pub(crate) type YamlFiles = BTreeMap<TreePath, Vec<u8>>;
 
-pub fn files_in(files: &YamlFiles, directory: &str) -> YamlFiles {
+pub(crate) fn files_in(files: &YamlFiles, directory: &str) -> YamlFiles {
     let inside = files.iter().filter(|(path, _)| is_in(path.as_str(), directory));
     inside.map(|(path, text)| (path.clone(), text.clone())).collect()
 }
 
-pub fn directory_of(path: &str) -> &str {
+pub(crate) fn directory_of(path: &str) -> &str {
     path.rsplit_once('/').map_or("", |(directory, _)| directory)
 }
 
 /// The directories at or below `named` that may have the agent. If `named` is one itself, it is the
 /// only result. Empty: nothing is deployed from there.
-pub fn candidates(files: &YamlFiles, named: &str) -> Vec<(Packaging, String)> {
+pub(crate) fn candidates(files: &YamlFiles, named: &str) -> Vec<(Packaging, String)> {
     let directories = |is_mark: &dyn Fn(&str, &[u8]) -> bool| {
         let marks =
             files.iter().map(|(path, text)| (path.as_str().rsplit_once('/').unwrap_or(("", path.as_str())), text));
@@ -122,28 +122,28 @@ pub fn candidates(files: &YamlFiles, named: &str) -> Vec<(Packaging, String)> {
 }
 
 /// Whether a file has an Application or a HelmRelease that names a directory.
-pub fn deploys(text: &[u8], directory: &str) -> bool {
+pub(crate) fn deploys(text: &[u8], directory: &str) -> bool {
     let named = Regex::new(&format!(r#"(path|chart)"?: *["']?\.?/?{}/?(["',}}\s]|$)"#, regex::escape(directory)));
     DEPLOYER.is_match(text) && named.is_ok_and(|named| named.is_match(text))
 }
 
 /// The path of `name` in a directory. The root of the repository is empty.
-pub fn below(directory: &str, name: &str) -> String {
+pub(crate) fn below(directory: &str, name: &str) -> String {
     if directory.is_empty() { name.to_owned() } else { format!("{directory}/{name}") }
 }
 
 /// Whether `path` is the directory `outer`, or below it.
-pub fn is_in(path: &str, outer: &str) -> bool {
+pub(crate) fn is_in(path: &str, outer: &str) -> bool {
     below(path, "").starts_with(&below(outer, ""))
 }
 
 /// The path from [`OWN_DIRECTORY`] to a path in the repository.
-pub fn from_own_directory(path: &str) -> String {
+pub(crate) fn from_own_directory(path: &str) -> String {
     below("..", path).trim_end_matches('/').to_owned()
 }
 
 /// The kustomization in `directory`, and the bases that nothing else in the repository uses.
-pub fn own_kustomizations(files: &YamlFiles, directory: &str) -> BTreeSet<String> {
+pub(crate) fn own_kustomizations(files: &YamlFiles, directory: &str) -> BTreeSet<String> {
     let bases = bases(files);
     let reachable = |from: Vec<&str>| {
         let (mut next, mut found) = (from, BTreeSet::new());
@@ -166,7 +166,7 @@ pub fn own_kustomizations(files: &YamlFiles, directory: &str) -> BTreeSet<String
 }
 
 /// By directory, the paths that each kustomization builds on.
-pub fn bases(files: &YamlFiles) -> BTreeMap<String, Vec<String>> {
+pub(crate) fn bases(files: &YamlFiles) -> BTreeMap<String, Vec<String>> {
     let of_file = |(path, text): (&TreePath, &Vec<u8>)| {
         let (directory, name) = path.as_str().rsplit_once('/').unwrap_or(("", path.as_str()));
         KUSTOMIZATION_FILES.contains(&name).then_some(())?;
@@ -179,6 +179,6 @@ pub fn bases(files: &YamlFiles) -> BTreeMap<String, Vec<String>> {
 }
 
 /// Whether a file is a template of Helmfile, such as `prod.yaml.gotmpl`.
-pub fn is_go_template(file: &TreePath) -> bool {
+pub(crate) fn is_go_template(file: &TreePath) -> bool {
     file.as_str().ends_with(".gotmpl")
 }

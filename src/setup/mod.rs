@@ -10,23 +10,23 @@
 //! | `values`, `source`, `policies` | Serin's Helm values |
 //! | `advice` | the next steps |
 
-pub mod advice;
-pub mod agent;
+pub(crate) mod advice;
+pub(crate) mod agent;
 mod chart_trial;
-pub mod environments;
+pub(crate) mod environments;
 pub mod files;
-pub mod in_place;
-pub mod istio;
-pub mod layout;
-pub mod policies;
+pub(crate) mod in_place;
+pub(crate) mod istio;
+pub(crate) mod layout;
+pub(crate) mod policies;
 pub mod quality_gate;
-pub mod replica_key;
-pub mod repository;
+pub(crate) mod replica_key;
+pub(crate) mod repository;
 pub mod revert_paths;
-pub mod source;
+pub(crate) mod source;
 pub mod values;
 
-pub enum SetupError {
+pub(crate) enum SetupError {
     NotFound(String),
     Invalid(String),
     /// The user can resolve it.
@@ -38,7 +38,7 @@ pub enum SetupError {
 }
 
 /// Keeps only the better choices, if there are any.
-pub fn prefer<T>(choices: &mut Vec<T>, is_better: impl Fn(&T) -> bool) {
+pub(crate) fn prefer<T>(choices: &mut Vec<T>, is_better: impl Fn(&T) -> bool) {
     if choices.iter().any(&is_better) {
         choices.retain(is_better);
     }

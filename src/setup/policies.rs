@@ -17,7 +17,7 @@ const MESH_LABELS: [(&str, &str); 4] = [
 ];
 
 /// Returns the note for the user. `isolation` is the warning about NetworkPolicies.
-pub fn bypass_policies(
+pub(crate) fn bypass_policies(
     deployment: &Object,
     objects: &[Arc<Object>],
     isolation: Option<String>,

@@ -27,7 +27,7 @@ struct ValuesLayer<'a> {
 }
 
 /// Where a team sets the replicas of its Deployment.
-pub struct ReplicaKey {
+pub(crate) struct ReplicaKey {
     name: String,
     /// `None`: the Helm values of the environment are unknown.
     file: Option<TreePath>,
@@ -37,7 +37,7 @@ pub struct ReplicaKey {
 
 impl ReplicaKey {
     /// The step that sets it to 0. `more` continues its first sentence.
-    pub fn advice(&self, more: &str) -> String {
+    pub(crate) fn advice(&self, more: &str) -> String {
         let name = &self.name;
         let Some(file) = &self.file else {
             return format!(
@@ -61,7 +61,7 @@ impl ReplicaKey {
 
 impl TeamRepository<'_> {
     /// `None`: no key in `paths` is certain. The `unconfirmed` paths may override them.
-    pub fn replica_key(
+    pub(crate) fn replica_key(
         &self,
         app: &DeployedApp<'_>,
         paths: &BTreeSet<String>,
@@ -101,7 +101,7 @@ impl TeamRepository<'_> {
     }
 
     /// The errors of Helm for the charts among `paths`.
-    pub fn chart_failures(&self, deployment: &Object, paths: &BTreeSet<String>) -> Vec<String> {
+    pub(crate) fn chart_failures(&self, deployment: &Object, paths: &BTreeSet<String>) -> Vec<String> {
         let files = self.files_in(paths).filter(|file| !self.is_chart(&self.unit_of(file)));
         let values = Vec::from_iter(files.flat_map(|file| self.values_in(file)).map(|layer| layer.values));
         let charts = paths.iter().filter(|path| self.is_chart(path));
@@ -109,7 +109,7 @@ impl TeamRepository<'_> {
     }
 
     /// Whether the charts among `paths` have a number of replicas in each template of a Deployment.
-    pub fn has_fixed_replicas(&self, paths: &BTreeSet<String>) -> bool {
+    pub(crate) fn has_fixed_replicas(&self, paths: &BTreeSet<String>) -> bool {
         let charts = paths.iter().filter(|path| self.is_chart(path)).map(|chart| below(chart, "templates")).collect();
         let texts = self.files_in(&charts).map(|file| decode_lossy(&self.yaml[file]));
         let deployments = Vec::from_iter(texts.filter(|text| text.lines().any(|line| line == "kind: Deployment")));

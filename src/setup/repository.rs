@@ -12,28 +12,28 @@ use serin_base::object::fields::changed_leaves;
 use serin_base::object::{Object, items};
 use serin_revert::render::{CHART_FILE, KUSTOMIZATION_FILES, resolve, yaml_values};
 
-pub struct TeamRepository<'a> {
-    pub root: &'a Path,
-    pub yaml: &'a YamlFiles,
+pub(crate) struct TeamRepository<'a> {
+    pub(crate) root: &'a Path,
+    pub(crate) yaml: &'a YamlFiles,
     /// The directory that the user has named, or is in.
-    pub named: &'a str,
+    pub(crate) named: &'a str,
     /// The values files that the user has named.
-    pub values: &'a [String],
+    pub(crate) values: &'a [String],
 }
 
 impl TeamRepository<'_> {
-    pub fn is_chart(&self, directory: &str) -> bool {
+    pub(crate) fn is_chart(&self, directory: &str) -> bool {
         self.yaml.contains_key(&TreePath::new(below(directory, CHART_FILE)))
     }
 
     /// The file of the kustomization in a `directory`.
-    pub fn kustomization_in(&self, directory: &str) -> Option<TreePath> {
+    pub(crate) fn kustomization_in(&self, directory: &str) -> Option<TreePath> {
         let mut files = KUSTOMIZATION_FILES.iter().map(|name| TreePath::new(below(directory, name)));
         files.find(|file| self.yaml.contains_key(file))
     }
 
     /// The directory of the chart or the kustomization that has a `file`, or else the file.
-    pub fn unit_of(&self, file: &TreePath) -> String {
+    pub(crate) fn unit_of(&self, file: &TreePath) -> String {
         let is_unit = |directory: &&str| {
             KUSTOMIZATION_FILES
                 .iter()
@@ -49,20 +49,20 @@ impl TeamRepository<'_> {
     }
 
     /// A `path` from the root of the repository, if it has manifests.
-    pub fn existing(&self, path: &str) -> Option<String> {
+    pub(crate) fn existing(&self, path: &str) -> Option<String> {
         let path = resolve(&TreePath::new(""), path)?.to_string();
         (!path.is_empty() && self.yaml.keys().any(|file| is_in(file.as_str(), &path))).then_some(path)
     }
 
-    pub fn mentioning(&self, word: &str) -> impl Iterator<Item = &TreePath> {
+    pub(crate) fn mentioning(&self, word: &str) -> impl Iterator<Item = &TreePath> {
         self.yaml.iter().filter(move |(_, text)| decode_lossy(text).contains(word)).map(|(file, _)| file)
     }
 
-    pub fn documents(&self, file: &TreePath) -> Vec<Value> {
+    pub(crate) fn documents(&self, file: &TreePath) -> Vec<Value> {
         yaml_values(file, &self.yaml[file])
     }
 
-    pub fn leaves(&self, file: &TreePath) -> Vec<(String, String)> {
+    pub(crate) fn leaves(&self, file: &TreePath) -> Vec<(String, String)> {
         self.documents(file)
             .iter()
             .flat_map(|it| changed_leaves(&Value::Null, it))
@@ -73,7 +73,7 @@ impl TeamRepository<'_> {
 
 /// Whether a `document` is a manifest or a patch of a `deployment`, with its image. Kustomize can
 /// add a prefix and a suffix to its name.
-pub fn has_live_image(document: &Value, deployment: &Object) -> bool {
+pub(crate) fn has_live_image(document: &Value, deployment: &Object) -> bool {
     let mut containers = items(&document["spec"]["template"]["spec"]["containers"]);
     document["kind"] == *deployment.kind().kind
         && document["metadata"]["name"].as_str().is_some_and(|name| deployment.name().contains(name))
@@ -81,6 +81,6 @@ pub fn has_live_image(document: &Value, deployment: &Object) -> bool {
 }
 
 /// The image of the app's container.
-pub fn image_of(deployment: &Object) -> String {
+pub(crate) fn image_of(deployment: &Object) -> String {
     pod_source(&as_agent(deployment)).template().and_then(|workload| workload.image()).unwrap_or_default().to_owned()
 }

@@ -25,15 +25,15 @@ const SAMPLE_DIRECTORIES: [&str; 8] =
 
 /// Files and directories that may have the app.
 #[derive(Default)]
-pub struct ProposedPaths {
-    pub confirmed: BTreeSet<String>,
+pub(crate) struct ProposedPaths {
+    pub(crate) confirmed: BTreeSet<String>,
     /// Only names match, so a person has to decide.
-    pub unconfirmed: BTreeSet<String>,
+    pub(crate) unconfirmed: BTreeSet<String>,
 }
 
 impl TeamRepository<'_> {
     /// Proposes `revertPaths`. The `live` objects may include its release and its ConfigMaps.
-    pub fn revert_paths(&self, deployment: &Object, live: &[Arc<Object>]) -> ProposedPaths {
+    pub(crate) fn revert_paths(&self, deployment: &Object, live: &[Arc<Object>]) -> ProposedPaths {
         let find = |key: &ObjectKey| live.iter().map(AsRef::as_ref).find(|object| object.is_named_by(key));
         let release = release_of(deployment, live);
         let mut proposed = ProposedPaths::default();
@@ -74,7 +74,7 @@ impl TeamRepository<'_> {
     }
 
     /// The tag of the live image, if no file in `paths` has it.
-    pub fn missing_tag(&self, deployment: &Object, paths: &BTreeSet<String>) -> Option<String> {
+    pub(crate) fn missing_tag(&self, deployment: &Object, paths: &BTreeSet<String>) -> Option<String> {
         let image = image_of(deployment);
         let tag = ImageRef::parse(&image).tag;
         let is_found = self.mentioning(tag).any(|file| paths.iter().any(|path| is_in(file.as_str(), path)));
@@ -220,7 +220,7 @@ pub(super) fn release_name(deployment: &Object) -> String {
 }
 
 /// The release among the `live` objects that applies an `object`.
-pub fn release_of<'a>(object: &Object, live: &'a [Arc<Object>]) -> Option<&'a Object> {
+pub(crate) fn release_of<'a>(object: &Object, live: &'a [Arc<Object>]) -> Option<&'a Object> {
     let is_it =
         |found: &&Object| DeployTool::release_keys(object, &[found.namespace().to_owned()]).contains(&found.key());
     live.iter().map(AsRef::as_ref).find(is_it)

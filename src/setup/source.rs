@@ -7,49 +7,49 @@ use serde::Serialize;
 use serin_git::checkout::MAIN_BRANCH;
 
 /// The name of the source, unless it is taken.
-pub const FIRST_SOURCE: &str = "agents";
+pub(crate) const FIRST_SOURCE: &str = "agents";
 
 /// An item of `settings.sources`. Empty lists are omitted, because the settings refuse them.
 #[derive(Default, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct NewSource {
-    pub name: String,
-    pub repo: String,
-    pub branch: String,
-    pub path: String,
-    pub default_namespace: String,
+pub(crate) struct NewSource {
+    pub(crate) name: String,
+    pub(crate) repo: String,
+    pub(crate) branch: String,
+    pub(crate) path: String,
+    pub(crate) default_namespace: String,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub build: Option<&'static str>,
+    pub(crate) build: Option<&'static str>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub helm: Option<NewChart>,
+    pub(crate) helm: Option<NewChart>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub kinds: Vec<String>,
+    pub(crate) kinds: Vec<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub adopt_kinds: Vec<String>,
+    pub(crate) adopt_kinds: Vec<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub service_accounts: Vec<String>,
+    pub(crate) service_accounts: Vec<String>,
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    pub skip: BTreeSet<String>,
+    pub(crate) skip: BTreeSet<String>,
 }
 
 /// The field `helm` of a [`NewSource`].
 #[derive(Clone, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct NewChart {
-    pub chart: String,
-    pub release_name: Option<String>,
+pub(crate) struct NewChart {
+    pub(crate) chart: String,
+    pub(crate) release_name: Option<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub values_files: Vec<String>,
+    pub(crate) values_files: Vec<String>,
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    pub skip_kinds: BTreeSet<String>,
+    pub(crate) skip_kinds: BTreeSet<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub set: Vec<String>,
-    pub enforce_schema: bool,
+    pub(crate) set: Vec<String>,
+    pub(crate) enforce_schema: bool,
 }
 
 impl NewSource {
     /// A source with the `origin` and the `branch` of a clone, if it has them.
-    pub fn new(origin: Option<&str>, branch: Option<&str>, default_namespace: &str) -> Self {
+    pub(crate) fn new(origin: Option<&str>, branch: Option<&str>, default_namespace: &str) -> Self {
         Self {
             name: FIRST_SOURCE.to_owned(),
             repo: without_login(origin.unwrap_or("https://git.example.com/team/config.git")),

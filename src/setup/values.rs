@@ -21,39 +21,39 @@ use serin_manifest::kind_name;
 use serin_manifest::rules::Rules;
 
 /// It is hidden, so that no source takes it for a manifest.
-pub const VALUES_FILE: &str = ".serin-values.yaml";
+pub(crate) const VALUES_FILE: &str = ".serin-values.yaml";
 
 /// The setting `build` for plain manifests.
 const NO_BUILD: &str = "none";
 
 /// The values stay JSON, so that the user's other settings are kept as they are.
-pub struct SerinValues(Value);
+pub(crate) struct SerinValues(Value);
 
 /// A source in [`SerinValues`].
-pub struct ListedSource {
+pub(crate) struct ListedSource {
     index: usize,
-    pub name: String,
-    pub path: String,
+    pub(crate) name: String,
+    pub(crate) path: String,
 }
 
 /// What Serin's git token must allow.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum TokenAccess {
+pub(crate) enum TokenAccess {
     ReadOnly,
     Write,
 }
 
 /// What a source must allow for the new agent.
-pub struct SourceNeeds {
-    pub namespaces: BTreeSet<String>,
-    pub kinds: BTreeSet<Kind>,
-    pub service_accounts: Vec<String>,
-    pub revert_paths: BTreeSet<String>,
+pub(crate) struct SourceNeeds {
+    pub(crate) namespaces: BTreeSet<String>,
+    pub(crate) kinds: BTreeSet<Kind>,
+    pub(crate) service_accounts: Vec<String>,
+    pub(crate) revert_paths: BTreeSet<String>,
 }
 
 impl SerinValues {
     /// The values in the `file` of an installation, or else those for a new installation.
-    pub fn read_or_new(file: Option<&Path>) -> Result<Self, SetupError> {
+    pub(crate) fn read_or_new(file: Option<&Path>) -> Result<Self, SetupError> {
         let Some(file) = file else {
             return Ok(Self(json!({
                 "image": {"repository": "registry.example.com/serin"},
@@ -75,7 +75,7 @@ impl SerinValues {
     }
 
     /// The first source with plain manifests in a repository.
-    pub fn plain_source_in(&self, repository: &str) -> Option<ListedSource> {
+    pub(crate) fn plain_source_in(&self, repository: &str) -> Option<ListedSource> {
         let index = self.sources().iter().position(|source| {
             let is_here = source["repo"].as_str().is_some_and(|other| is_same_repository(other, repository));
             is_here && is_plain(self.setting(source, "build"))
@@ -84,12 +84,12 @@ impl SerinValues {
     }
 
     /// `name`, with a number if a source has this name.
-    pub fn free_name(&self, name: &str) -> String {
+    pub(crate) fn free_name(&self, name: &str) -> String {
         first_free(name, |name| self.sources().iter().any(|source| source["name"] == name))
     }
 
     /// `path`, with a number if a source has this path, or if `new` would contain another source.
-    pub fn free_path(&self, path: &str, new: &NewSource) -> String {
+    pub(crate) fn free_path(&self, path: &str, new: &NewSource) -> String {
         first_free(path, |path| {
             self.sources().iter().any(|source| {
                 let is_inside = Path::new(directory_of(source).as_str()).starts_with(path);
@@ -100,7 +100,7 @@ impl SerinValues {
 
     /// # Errors
     /// If another source has some of the same files, because the settings refuse that.
-    pub fn add_source(&mut self, mut new: NewSource) -> Result<ListedSource, SetupError> {
+    pub(crate) fn add_source(&mut self, mut new: NewSource) -> Result<ListedSource, SetupError> {
         let directory = TreePath::normal(&new.path);
         let overlaps = |source: &Value| has_branch_of(source, &new) && directory_of(source).overlaps(&directory);
         if let Some(index) = self.sources().iter().position(overlaps) {
@@ -118,7 +118,7 @@ impl SerinValues {
     }
 
     /// Extends each list that would refuse the new agent.
-    pub fn allow(&mut self, source: &ListedSource, needs: &SourceNeeds) {
+    pub(crate) fn allow(&mut self, source: &ListedSource, needs: &SourceNeeds) {
         self.extend_list(source, "serviceAccounts", &needs.service_accounts);
         self.extend_list(source, "revertPaths", &needs.revert_paths);
 
@@ -145,41 +145,41 @@ impl SerinValues {
     }
 
     /// Whether a release of a followed Deployment may name any ServiceAccount.
-    pub fn allows_followed_accounts(&self, source: &ListedSource) -> bool {
+    pub(crate) fn allows_followed_accounts(&self, source: &ListedSource) -> bool {
         items(self.list(source, "serviceAccounts")).any(|allowed| allowed == FOLLOWED_ACCOUNTS)
     }
 
     /// Lets Serin find and read the objects of Flux or Argo CD in these `namespaces`.
-    pub fn add_tool_namespaces(&mut self, source: &ListedSource, namespaces: &BTreeSet<String>) {
+    pub(crate) fn add_tool_namespaces(&mut self, source: &ListedSource, namespaces: &BTreeSet<String>) {
         self.extend_list(source, "toolNamespaces", namespaces);
     }
 
     /// Turns off all pushes of a source, and the status branches of all.
-    pub fn make_read_only(&mut self, source: &ListedSource) {
+    pub(crate) fn make_read_only(&mut self, source: &ListedSource) {
         self.0["settings"]["sources"][source.index]["decisions"] = false.into();
         *slot(&mut self.0, "/settings/statusBranch/enabled") = false.into();
     }
 
-    pub fn has_one_source(&self) -> bool {
+    pub(crate) fn has_one_source(&self) -> bool {
         self.0.pointer("/settings/sources").and_then(Value::as_array).is_some_and(|sources| sources.len() == 1)
     }
 
-    pub fn has_status_branch(&self) -> bool {
+    pub(crate) fn has_status_branch(&self) -> bool {
         self.0["settings"]["statusBranch"]["enabled"] != false
     }
 
-    pub fn access_of(&self, source: &ListedSource) -> TokenAccess {
+    pub(crate) fn access_of(&self, source: &ListedSource) -> TokenAccess {
         let decides = *self.setting(&self.sources()[source.index], "decisions") != false;
         if decides || self.has_status_branch() { TokenAccess::Write } else { TokenAccess::ReadOnly }
     }
 
     /// Adds the permissions to apply these kinds.
-    pub fn grant<'a>(&mut self, kinds: impl Iterator<Item = &'a Kind>) {
+    pub(crate) fn grant<'a>(&mut self, kinds: impl Iterator<Item = &'a Kind>) {
         add_items(slot(&mut self.0, "/rbac/rules"), kinds.map(rule_for));
     }
 
     /// Asks for the role that followed Deployments need, unless the values decide about it.
-    pub fn request_follow_role(&mut self) {
+    pub(crate) fn request_follow_role(&mut self) {
         let setting = slot(&mut self.0, "/rbac/follow");
         if setting.is_null() {
             *setting = true.into();
@@ -187,27 +187,27 @@ impl SerinValues {
     }
 
     /// Asks for the role that the warnings about related objects need.
-    pub fn request_neighbours_role(&mut self) {
+    pub(crate) fn request_neighbours_role(&mut self) {
         *slot(&mut self.0, "/rbac/neighbours") = true.into();
     }
 
-    pub fn request_stateful_sets_role(&mut self) {
+    pub(crate) fn request_stateful_sets_role(&mut self) {
         *slot(&mut self.0, "/rbac/statefulSets") = true.into();
     }
 
     /// Takes away the permission to write workloads, which only agents in place can do without.
-    pub fn deny_workloads(&mut self) {
+    pub(crate) fn deny_workloads(&mut self) {
         *slot(&mut self.0, "/rbac/writeWorkloads") = false.into();
     }
 
-    pub fn allow_workloads(&mut self) {
+    pub(crate) fn allow_workloads(&mut self) {
         if let Some(setting) = self.0.pointer_mut("/rbac/writeWorkloads") {
             *setting = true.into();
         }
     }
 
     /// Turns port forwarding on. `false`: the values already decide about it.
-    pub fn request_port_forwarding(&mut self) -> bool {
+    pub(crate) fn request_port_forwarding(&mut self) -> bool {
         let setting = slot(&mut self.0, "/settings/portForward");
         let is_unset = setting.is_null();
         if is_unset {
@@ -216,27 +216,27 @@ impl SerinValues {
         is_unset
     }
 
-    pub fn forwards_ports(&self) -> bool {
+    pub(crate) fn forwards_ports(&self) -> bool {
         self.0["settings"]["portForward"] == true
     }
 
     /// With `mesh: never`, Serin has no permissions for Istio objects.
-    pub fn allows_istio(&self) -> bool {
+    pub(crate) fn allows_istio(&self) -> bool {
         self.0["settings"]["mesh"] != "never"
     }
 
-    pub fn refuses_follow_role(&self) -> bool {
+    pub(crate) fn refuses_follow_role(&self) -> bool {
         self.0["rbac"]["follow"] == false
     }
 
     /// A new [`VALUES_FILE`] that begins with the comment `header`.
-    pub fn into_new_file(self, header: &str) -> Result<PlannedFile, SetupError> {
+    pub(crate) fn into_new_file(self, header: &str) -> Result<PlannedFile, SetupError> {
         let text = serde_saphyr::to_string(&self.0).map_err(|error| SetupError::Internal(error.to_string()))?;
         Ok(PlannedFile::new(VALUES_FILE, format!("{header}{text}")))
     }
 
     /// An edit of the [`VALUES_FILE`] in `root` that keeps its comments.
-    pub fn into_edited_file(self, root: &Path) -> Result<PlannedFile, SetupError> {
+    pub(crate) fn into_edited_file(self, root: &Path) -> Result<PlannedFile, SetupError> {
         let failure = |why: String| SetupError::Internal(format!("cannot update {VALUES_FILE}: {why}"));
         let text = fs::read(root.join(VALUES_FILE)).map_err(|error| failure(error.to_string()))?;
         let edited = edit_document(&TreePath::new(VALUES_FILE), &text, 0, |old| *old = self.0);

@@ -25,7 +25,7 @@ use serin_io::clock::Clock as _;
 use serin_report::view::AgentView;
 
 #[derive(Default)]
-pub struct Suggestions {
+pub(crate) struct Suggestions {
     /// How much longer than [`STATUS_DELAY`] faults can delay a status.
     pub fault_delay: SignedDuration,
     /// The manifests of the agent, newest first.
@@ -45,13 +45,13 @@ static COMMANDS: LazyLock<Regex> = LazyLock::new(|| {
 });
 
 /// What `serin status AGENT` prints before its tables.
-pub fn first_lines(view: &AgentView, now: Timestamp) -> String {
+pub(crate) fn first_lines(view: &AgentView, now: Timestamp) -> String {
     render_page(view, now).split("\n\n").next().unwrap().to_owned()
 }
 
 impl Suggestions {
     /// Tries the commands of `serin status`, and those in the text of `other` presentations.
-    pub fn try_all(&mut self, simulation: &Simulation, key: &AgentKey, other: &str) {
+    pub(crate) fn try_all(&mut self, simulation: &Simulation, key: &AgentKey, other: &str) {
         let now = simulation.clock.now();
         let before = std::mem::take(&mut self.failing);
         let lasting =

@@ -51,7 +51,7 @@ impl GitLog for SimulatedLog<'_> {
 }
 
 /// Reads a simulated cluster without the faults and the lag that the controller gets.
-pub struct LiveObjects<'a>(pub &'a SimulatedCluster);
+pub(crate) struct LiveObjects<'a>(pub &'a SimulatedCluster);
 
 #[async_trait]
 impl ClusterReader for LiveObjects<'_> {
@@ -88,7 +88,7 @@ fn awaited(simulation: &Simulation, base: Option<&CommitSha>, commit: &CommitSha
     AwaitedCommits { base: base.cloned().or_else(parent), commit: commit.clone(), repository: Arc::new(clone) }
 }
 
-pub struct GitWait {
+pub(crate) struct GitWait {
     /// `None`: it goes on.
     pub status: Option<ExitStatus>,
     pub output: String,
@@ -97,7 +97,12 @@ pub struct GitWait {
 }
 
 /// `serin wait AGENT --commit COMMIT --since BASE`.
-pub fn wait_in_git(simulation: &Simulation, agent: &AgentKey, base: Option<&CommitSha>, commit: &CommitSha) -> GitWait {
+pub(crate) fn wait_in_git(
+    simulation: &Simulation,
+    agent: &AgentKey,
+    base: Option<&CommitSha>,
+    commit: &CommitSha,
+) -> GitWait {
     let awaited = awaited(simulation, base, commit);
     let options = &simulation.controller.sources.iter().next().unwrap().options;
     let status_branch = &options.status.as_ref().unwrap().0;
@@ -124,7 +129,7 @@ pub fn wait_in_git(simulation: &Simulation, agent: &AgentKey, base: Option<&Comm
 
 /// `serin wait AGENT --in-cluster --commit COMMIT`, if `change` is the last one of `revertPaths`
 /// up to that commit. `None`: the command notes that it does not know the commit's result.
-pub fn wait_in_cluster(
+pub(crate) fn wait_in_cluster(
     simulation: &Simulation,
     agent: &AgentKey,
     change: &CommitSha,

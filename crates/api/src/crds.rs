@@ -24,11 +24,6 @@ pub fn optional() -> [(&'static str, &'static str); 2] {
     ]
 }
 
-/// The CRDs of [`all`] as one YAML file, for `kubectl apply -f -`.
-pub fn print() -> String {
-    all().map(|(_, text)| text).join("---\n")
-}
-
 /// Reads the schema of each version of a CustomResourceDefinition.
 ///
 /// # Errors

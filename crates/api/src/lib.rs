@@ -20,7 +20,7 @@
 //! | `agent` | AgentRuntime |
 //! | `analysis` | RolloutAnalysis |
 
-pub mod agent;
+mod agent;
 pub mod analysis;
 pub mod conditions;
 pub mod crds;
@@ -42,15 +42,12 @@ pub mod version;
 pub mod waiver;
 pub mod workload;
 
-pub use agent::after::After;
 pub use agent::agent_runtime::{
     AgentRuntime, AnalysisStep, DEFAULT_ROLE, FieldError, MeshRouting, PackTrack, Pause, PromptPackRef, ProviderRef,
-    Rollback, RollbackMode, Rollout, Step, ToolRegistryRef, TrafficMode, TrafficRouting,
+    RollbackMode, Rollout, Step, ToolRegistryRef, TrafficMode, TrafficRouting,
 };
-pub use agent::candidate::Candidate;
 pub use agent::{agent_runtime, candidate};
 pub use analysis::conversation::ConversationQuery;
-pub use analysis::success_condition;
 pub use analysis::success_condition::SuccessCondition;
 pub use analysis::verdict::{Evidence, Standing, VerdictRule};
 pub use references::prompt_pack;
@@ -59,5 +56,4 @@ pub use routing::istio;
 pub use routing::istio::IstioRouting;
 pub use routing::split::HeaderRouting;
 pub use version::Version;
-pub use workload::autoscaling;
 pub use workload::autoscaling::{AutoscalerKind, Autoscaling};

@@ -85,9 +85,9 @@ pub const ROLLBACK_ANNOTATION: &str = "serin.dev/last-rollback";
 /// spec is rolled out.
 pub const ON_EDIT_ANNOTATION: &str = "serin.dev/on-edit";
 /// See [`ON_EDIT_ANNOTATION`].
-pub const ON_EDIT_ROLLOUT: &str = "rollout";
+pub(crate) const ON_EDIT_ROLLOUT: &str = "rollout";
 /// The value of [`ON_EDIT_ANNOTATION`] with which each edit of the pod template is rolled out.
-pub const ON_EDIT_ROLLOUT_ALL: &str = "rollout-all";
+pub(crate) const ON_EDIT_ROLLOUT_ALL: &str = "rollout-all";
 /// The value of [`ON_EDIT_ANNOTATION`] with which an edit is applied directly. The default.
 pub const ON_EDIT_APPLY: &str = "apply";
 /// Annotation on live AgentRuntimes: the version in git, while the spec has another one.

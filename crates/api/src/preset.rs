@@ -103,7 +103,7 @@ impl Preset {
     }
 
     /// The value of `serin.dev/on-edit` for an agent without this annotation.
-    pub fn on_edit(self) -> Option<&'static str> {
+    pub(crate) fn on_edit(self) -> Option<&'static str> {
         (self == Self::Safe).then_some(ON_EDIT_ROLLOUT_ALL)
     }
 }

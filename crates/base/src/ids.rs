@@ -133,9 +133,7 @@ impl CommitSha {
 /// The namespace and name of an AgentRuntime.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct AgentKey {
-    /// Its namespace.
     pub namespace: String,
-    /// Its name.
     pub name: String,
 }
 
@@ -218,7 +216,6 @@ pub struct MetricValue(f64);
 impl Eq for MetricValue {}
 
 impl MetricValue {
-    /// Zero.
     pub const ZERO: Self = Self(0.0);
 
     /// Wraps a number. `None` if it is NaN or infinite.
@@ -268,7 +265,6 @@ impl fmt::Display for MetricValue {
 pub struct TenantAccount {
     /// Its namespace. `None`: that of each object.
     pub namespace: Option<String>,
-    /// Its name.
     pub name: String,
 }
 

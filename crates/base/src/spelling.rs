@@ -16,7 +16,7 @@ pub fn suggestion(meant: &str) -> String {
     format!("{SUGGESTION} `{meant}`?")
 }
 
-/// Whether a hint is a [`suggestion`]. The released types have no other place for this fact.
+/// Whether a hint is a [`suggestion`].
 pub fn is_suggestion(hint: &str) -> bool {
     hint.starts_with(SUGGESTION)
 }

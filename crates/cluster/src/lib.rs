@@ -174,10 +174,7 @@ pub fn one_or_all(namespace: &str) -> Option<&str> {
 pub enum ClusterError {
     /// The CRD of the kind is not installed.
     #[error("no matches for kind {kind}: its CRD is not installed")]
-    NotServed {
-        /// The kind.
-        kind: Kind,
-    },
+    NotServed { kind: Kind },
     /// The object should be created, but exists.
     #[error("{key} already exists")]
     Exists {
@@ -213,7 +210,6 @@ pub enum ClusterError {
     Forbidden {
         /// The RBAC verb.
         verb: &'static str,
-        /// The kind.
         kind: Kind,
         /// The namespace. Empty: all namespaces, or a cluster-scoped kind.
         namespace: String,
@@ -228,10 +224,7 @@ pub enum ClusterError {
     },
     /// The server cannot be reached, or has an internal error.
     #[error("the API server is unavailable: {why}")]
-    Unavailable {
-        /// Why.
-        why: String,
-    },
+    Unavailable { why: String },
 }
 
 /// An empty answer instead of the error that the kind is not served.

@@ -16,7 +16,6 @@ use serin_measurement::records::TakenMeasurement;
 pub enum Fact {
     /// The rollout started.
     Started {
-        /// The rollout.
         rollout: RolloutId,
         /// Pack and version of the candidate, such as `support-pack 2.0.0`.
         title: String,
@@ -25,11 +24,9 @@ pub enum Fact {
     },
     /// A step was completed.
     StepCompleted {
-        /// The rollout.
         rollout: RolloutId,
         /// The number of the step.
         position: StepPosition,
-        /// The step.
         step: Step,
         /// How long it took.
         took: SignedDuration,
@@ -38,7 +35,6 @@ pub enum Fact {
     },
     /// A metric was measured.
     Measured {
-        /// The rollout.
         rollout: RolloutId,
         /// The name of the RolloutAnalysis.
         template: String,
@@ -55,7 +51,6 @@ pub enum Fact {
     },
     /// A run of an `analysis` has failed.
     AnalysisFailed {
-        /// The rollout.
         rollout: RolloutId,
         /// The name of the RolloutAnalysis.
         template: String,
@@ -65,30 +60,23 @@ pub enum Fact {
         is_event: bool,
     },
     /// The promotion is in the spec, and stable rolls to the new version.
-    PromotionStarted {
-        /// The rollout.
-        rollout: RolloutId,
-    },
+    PromotionStarted { rollout: RolloutId },
     /// The promotion is complete.
     Promoted {
-        /// The rollout.
         rollout: RolloutId,
         /// Pack and version of the candidate.
         title: String,
     },
     /// A rollback started.
     RolledBack {
-        /// The rollout.
         rollout: RolloutId,
         /// Pack and version of the candidate.
         title: String,
-        /// The reason.
         reason: RollbackReason,
     },
 }
 
 impl Fact {
-    /// The rollout.
     pub fn rollout(&self) -> &RolloutId {
         match self {
             Self::Started { rollout, .. }
@@ -116,7 +104,7 @@ impl Fact {
     }
 
     /// What happened, in words.
-    pub fn message(&self) -> String {
+    pub(crate) fn message(&self) -> String {
         match self {
             Self::Started { title, .. } => format!("started the rollout of {title}"),
             Self::StepCompleted { position, step, .. } => {

@@ -48,16 +48,15 @@ pub mod status;
 mod tests;
 pub mod writes;
 
-pub use engine::{Evaluation, evaluate};
+pub use engine::evaluate;
 pub use input::deployment::{Deployment, own_deployments};
 pub use input::git::{
-    AgentOrigin, CandidateRemoval, DecisionProgress, EditStage, GitView, ManifestStatus, MovedBase, OverlayView,
-    PendingEdit, Veto,
+    AgentOrigin, CandidateRemoval, DecisionProgress, EditStage, GitView, ManifestStatus, MovedBase, OverlayView, Veto,
 };
 pub use input::routes::{hides_candidate, reaching_users};
 pub use input::world::World;
 pub use input::world::{SigningKeysResult, WriteRefusal};
-pub use plan::{Plan, PlannedWrite, Stage, Write};
+pub use plan::{Stage, Write};
 pub use routing::{ROUTERS, RoutedAgent, RouterKind, SeenRoutes};
 pub use rules::draining::uncounted_event;
 pub use rules::on_edit::ClusterManifest;

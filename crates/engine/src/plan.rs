@@ -24,7 +24,6 @@ pub enum Stage {
     AddPods,
     /// Route traffic to available pods. Only for routing modes with routes.
     GiveWeight,
-    /// Remove pods.
     RemovePods,
     /// Delete the other objects of a candidate, apply the autoscaler, and patch an agent that is
     /// not in git.
@@ -36,7 +35,6 @@ pub enum Stage {
 pub struct PlannedWrite {
     /// When it is done.
     pub stage: Stage,
-    /// The write.
     pub write: Write,
     /// Whether it may be delayed by up to [`MAX_DELAY`], to save requests.
     pub can_wait: bool,
@@ -58,17 +56,17 @@ pub enum Write {
 pub struct Plan(Vec<PlannedWrite>);
 
 impl Plan {
-    pub fn add(&mut self, stage: Stage, write: Write) {
+    pub(crate) fn add(&mut self, stage: Stage, write: Write) {
         self.push(PlannedWrite { stage, write, can_wait: false });
     }
 
-    pub fn push(&mut self, write: PlannedWrite) {
+    pub(crate) fn push(&mut self, write: PlannedWrite) {
         let end = self.0.partition_point(|other| other.stage <= write.stage);
         self.0.insert(end, write);
     }
 
     /// The write that records the state, if there is one.
-    pub fn record_mut(&mut self) -> Option<&mut Write> {
+    pub(crate) fn record_mut(&mut self) -> Option<&mut Write> {
         self.0.iter_mut().find(|planned| planned.stage == Stage::Record).map(|planned| &mut planned.write)
     }
 

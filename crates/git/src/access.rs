@@ -25,7 +25,7 @@ impl Secret {
     }
 
     /// The string itself.
-    pub fn expose(&self) -> &str {
+    pub(crate) fn expose(&self) -> &str {
         &self.0
     }
 }
@@ -42,12 +42,7 @@ pub enum SecretLocation {
     /// The address of the repository.
     Address(Secret),
     /// An environment variable.
-    Variable {
-        /// Its name.
-        name: String,
-        /// Its value.
-        value: Secret,
-    },
+    Variable { name: String, value: Secret },
     /// A file. Trailing line breaks are removed.
     File(PathBuf),
     /// The git host has issued it.
@@ -89,7 +84,6 @@ pub struct Access {
     /// `password`, `bearerToken`, `ca.crt`, `identity` or `ssh-privatekey`, `known_hosts`.
     /// `password` is also the passphrase of the key.
     pub directory: Option<PathBuf>,
-    /// The user name.
     pub username: Option<Secret>,
     /// The password of basic authentication.
     pub password: Option<SecretLocation>,
@@ -198,12 +192,12 @@ impl Access {
     }
 
     /// The token or the password alone, for the API of the git host. `None`: there is none.
-    pub fn secret(&self) -> Result<Option<String>, String> {
+    pub(crate) fn secret(&self) -> Result<Option<String>, String> {
         Ok(self.authorization()?.and_then(|mut authorization| authorization.secrets.pop()))
     }
 
     /// The certificate authorities, and the path of their file.
-    pub fn authorities(&self) -> Result<Option<(Vec<u8>, PathBuf)>, String> {
+    pub(crate) fn authorities(&self) -> Result<Option<(Vec<u8>, PathBuf)>, String> {
         let path = match (&self.ca_file, &self.directory) {
             (Some(path), _) => path.clone(),
             (None, Some(directory)) if directory.join("ca.crt").exists() => directory.join("ca.crt"),

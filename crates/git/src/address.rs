@@ -224,7 +224,7 @@ impl RepoAddress {
 
     /// Whether both have the same path on their servers, as `https` and `ssh` addresses of one
     /// repository usually do.
-    pub fn has_path_of(&self, other: &Self) -> bool {
+    pub(crate) fn has_path_of(&self, other: &Self) -> bool {
         self.path() == other.path()
     }
 

@@ -19,7 +19,7 @@ impl IgnoreFiles {
 
     /// The size of all ignore files of a source in bytes. Each file of the source is compared with
     /// each pattern.
-    pub const MAX_BYTES: usize = 64 << 10;
+    pub(crate) const MAX_BYTES: usize = 64 << 10;
 
     /// The number of ignore files of a source.
     const MAX_FILES: usize = 100;
@@ -69,7 +69,7 @@ impl IgnoreFiles {
     }
 
     /// Whether there are no ignore files.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.patterns.is_empty()
     }
 

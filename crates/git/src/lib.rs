@@ -38,7 +38,7 @@ pub mod simulated;
 pub mod working_tree;
 
 pub use access::{Access, Proxy, Secret, SecretLocation, TokenScheme};
-pub use address::{AddressError, RepoAddress};
+pub use address::RepoAddress;
 pub use address::{Protocol, is_same_repository};
 pub use command::NetworkLimits;
 pub use command::{ChildFailure, run as run_limited};
@@ -63,7 +63,6 @@ use serin_base::ids::{BlobId, BranchName, CommitSha, TreePath};
 /// The author and committer of a commit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Author {
-    /// Name.
     pub name: String,
     /// E-mail address.
     pub email: String,
@@ -85,7 +84,6 @@ pub struct NewCommit {
 /// Commits to push to a branch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Publication {
-    /// The branch.
     pub branch: BranchName,
     /// The tip that the branch must have, and the parent of the first commit. `None`: the branch
     /// must not exist, and the first commit has no parent.
@@ -123,7 +121,6 @@ pub struct FileVersion {
 /// The commit that has last changed a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LastChange {
-    /// The commit.
     pub commit: CommitSha,
     /// Its parent. `None`: the first commit has no parent.
     pub parent: Option<CommitSha>,

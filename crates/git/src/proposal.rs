@@ -17,20 +17,17 @@ const MAX_BYTES: usize = 64 << 20;
 /// A commit to put on a branch, instead of what the branch has.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Proposal {
-    /// The branch.
     pub branch: BranchName,
     /// The tip that the branch must have. `None`: it must not exist.
     pub expected_tip: Option<CommitSha>,
     /// The parent of the commit, on the followed branch.
     pub base: CommitSha,
-    /// The commit.
     pub commit: NewCommit,
 }
 
 /// The last commit of a branch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProposedCommit {
-    /// Its id.
     pub id: CommitSha,
     /// Its parent. `None`: it has none or several.
     pub base: Option<CommitSha>,

@@ -43,7 +43,6 @@ impl fmt::Display for Revision {
 /// The files below a directory at one commit: names and ids, without contents.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Snapshot {
-    /// The commit.
     pub commit: CommitSha,
     /// Regular files, by path from the root of the repository.
     pub files: OrdMap<TreePath, BlobId>,

@@ -32,28 +32,16 @@ pub struct WorkingTreeFiles {
 pub enum WorkingTreeError {
     /// The path does not exist.
     #[error("{path} not found")]
-    Missing {
-        /// The path.
-        path: String,
-    },
+    Missing { path: String },
     /// The path is a symbolic link.
     #[error("{path} is a symbolic link, which is not followed\n  hint: use the path of its target")]
-    Link {
-        /// The path.
-        path: String,
-    },
+    Link { path: String },
     /// The path is a device, a pipe or a socket.
     #[error("{path} is neither a file nor a directory")]
-    Special {
-        /// The path.
-        path: String,
-    },
+    Special { path: String },
     /// Directories are nested too deep.
     #[error("{path} is nested deeper than {MAX_DEPTH} directories")]
-    TooDeep {
-        /// The path.
-        path: String,
-    },
+    TooDeep { path: String },
     /// The repository cannot be opened.
     #[error("cannot open the repository {path}: {why}")]
     Repository {
@@ -65,7 +53,6 @@ pub enum WorkingTreeError {
     /// The file or directory cannot be read.
     #[error("cannot read {path}")]
     Read {
-        /// The path.
         path: String,
         /// The cause.
         source: io::Error,

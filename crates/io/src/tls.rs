@@ -88,7 +88,7 @@ pub fn config_without_authorities() -> Result<ClientConfig, String> {
 
 /// Why a certificate is invalid. `None`: the error has another cause. `setting` is where to add a
 /// certificate authority.
-pub fn certificate_fault(error: &rustls::Error, host: &str, setting: &str) -> Option<String> {
+pub(crate) fn certificate_fault(error: &rustls::Error, host: &str, setting: &str) -> Option<String> {
     let rustls::Error::InvalidCertificate(fault) = error else { return None };
     let unknown = || {
         format!(

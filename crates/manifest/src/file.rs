@@ -15,8 +15,7 @@ use super::syntax::{Diagnostic, DiagnosticSeverity, Position, Snippet};
 /// An object in git that may be applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Manifest {
-    object: PackedObject,
-    /// The file.
+    pub object: PackedObject,
     pub file: TreePath,
     /// The line on which the object begins, from 1.
     pub line: u32,
@@ -24,7 +23,7 @@ pub struct Manifest {
 
 impl Manifest {
     /// The manifest of `object`.
-    pub fn new(object: Object, file: TreePath, line: u32) -> Self {
+    pub(crate) fn new(object: Object, file: TreePath, line: u32) -> Self {
         Self { object: PackedObject::new(&Arc::new(object)), file, line }
     }
 

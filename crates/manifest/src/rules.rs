@@ -224,7 +224,6 @@ pub enum KindRule {
     Group(String),
     /// `Kind.group`, or `Kind` for the core group.
     Kind {
-        /// The kind.
         kind: String,
         /// Its group; empty for the core group.
         group: String,
@@ -233,7 +232,7 @@ pub enum KindRule {
 
 impl KindRule {
     /// The set with only `kind`.
-    pub fn one(kind: &Kind) -> Self {
+    pub(crate) fn one(kind: &Kind) -> Self {
         Self::Kind { kind: kind.kind.to_string(), group: kind.group.to_string() }
     }
 

@@ -26,7 +26,10 @@ pub trait MeasurementAccess: Send + Sync {
 }
 
 /// The credentials for a server, if a template names a Secret.
-pub async fn credentials(access: &dyn MeasurementAccess, secret: Option<&str>) -> Result<Option<Credentials>, String> {
+pub(crate) async fn credentials(
+    access: &dyn MeasurementAccess,
+    secret: Option<&str>,
+) -> Result<Option<Credentials>, String> {
     let Some(name) = secret else { return Ok(None) };
     Credentials::read(&*access.secret(name).await?).map(Some)
 }

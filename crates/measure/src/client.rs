@@ -30,7 +30,7 @@ const MAX_WAIT: Duration = Duration::from_secs(30);
 
 /// Sends requests. Each one has a new connection: measurements are minutes apart, and so nothing is
 /// kept for servers that no template names any more.
-pub struct HttpClient {
+pub(crate) struct HttpClient {
     metadata_services: MetadataServices,
     pub(super) dns: Arc<dyn Resolve>,
     /// The free places for requests, by scheme, host and port.

@@ -23,11 +23,6 @@ const METRIC: &str = "omnia_agent_connections_active";
 /// How long a pod may take to answer.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Where these pods have their metrics.
-pub fn addresses(pods: &[Arc<Object>]) -> Vec<String> {
-    pods.iter().filter_map(|pod| metrics_address(pod)).collect()
-}
-
 /// The address of the metrics with the open connections of a pod. `None` if the pod is not running,
 /// or has no metrics.
 fn metrics_address(pod: &Object) -> Option<String> {
@@ -44,13 +39,7 @@ fn metrics_address(pod: &Object) -> Option<String> {
     Some(SocketAddr::new(address, port["containerPort"].as_u64()?.try_into().ok()?).to_string())
 }
 
-/// The sum for all pods. `pods` has the address of each metrics port, such as `10.0.0.7:8081`.
-/// A path may follow; the default is `/metrics`.
-pub async fn count(client: &HttpClient, pods: &[String]) -> Result<MeasuredValue, String> {
-    sum(join_all(pods.iter().map(|address| async { count_at(client, &metrics_url(address)?, None).await })).await)
-}
-
-/// The same, through port forwarding if the `source` uses it.
+/// The sum for all pods. Connects through port forwarding if the `source` uses it.
 pub(super) async fn of_pods(source: &HttpMetricSource, pods: &[Arc<Object>]) -> Result<MeasuredValue, String> {
     let mut counts = Vec::new();
     for pod in pods {

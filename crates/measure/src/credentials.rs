@@ -74,7 +74,7 @@ impl Credentials {
     ///
     /// # Errors
     /// The invalid field, without its value.
-    pub fn read(secret: &Object) -> Result<Self, String> {
+    pub(crate) fn read(secret: &Object) -> Result<Self, String> {
         Self::server_of(secret).and_then(|server| Self::read_login(secret, server)).map_err(|why| invalid(secret, &why))
     }
 
@@ -87,7 +87,7 @@ impl Credentials {
         read().map_err(|why| invalid(secret, &why))
     }
 
-    pub fn none() -> Self {
+    pub(crate) fn none() -> Self {
         Self {
             server: String::new(),
             headers: HeaderMap::new(),
@@ -127,16 +127,16 @@ impl Credentials {
         Ok(self)
     }
 
-    pub fn has_account(&self) -> bool {
+    pub(crate) fn has_account(&self) -> bool {
         self.account.is_some()
     }
 
-    pub fn has_email_account(&self) -> bool {
+    pub(crate) fn has_email_account(&self) -> bool {
         self.account.as_ref().is_some_and(|account| account.username.contains('@'))
     }
 
     /// The other headers and the certificate authorities, for requests that must not log in.
-    pub fn without_account(&self) -> Self {
+    pub(crate) fn without_account(&self) -> Self {
         let mut headers = self.headers.clone();
         headers.remove(AUTHORIZATION);
         Self { headers, tls: self.tls.clone(), secrets: self.secrets.clone(), ..Self::none() }

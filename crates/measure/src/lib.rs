@@ -16,20 +16,20 @@
 
 pub mod detection;
 
-pub mod access;
+mod access;
 mod addresses;
 mod arena_eval;
 mod client;
-pub mod connections;
+mod connections;
 pub mod conversation;
 mod credentials;
 mod discovery;
-pub mod no_value;
+mod no_value;
 mod oidc;
 mod places;
 pub mod port_forward;
 mod prometheus;
-pub mod simulated;
+mod simulated;
 pub mod source;
 #[cfg(test)]
 mod tests;
@@ -56,7 +56,7 @@ pub use connections::open_connections;
 pub use conversation::{FailedAnswers, FinishedConversations};
 pub use credentials::Credentials;
 pub use places::Places;
-pub use simulated::{AnswerScript, SimulatedMetrics};
+pub use simulated::SimulatedMetrics;
 
 /// The maximum length of errors and warnings. They end up in statuses and commit messages.
 const MAX_TEXT: usize = 300;
@@ -85,7 +85,7 @@ pub struct Observation {
     /// The value.
     pub measured: MeasuredValue,
     /// Its samples or cases.
-    pub details: MeasuredDetails,
+    pub(crate) details: MeasuredDetails,
 }
 
 impl From<MeasuredValue> for Observation {
@@ -96,7 +96,7 @@ impl From<MeasuredValue> for Observation {
 
 /// Takes measurements over HTTP.
 pub struct HttpMetricSource {
-    pub client: Arc<HttpClient>,
+    pub(crate) client: Arc<HttpClient>,
     explanations: Explanations,
     answers: FailedAnswers,
     /// The free places for test conversations, by namespace.
@@ -146,14 +146,6 @@ impl HttpMetricSource {
         Self { forwarder: Some(forwarder), ..self }
     }
 
-    /// Checks that session-api answers, and accepts the token.
-    ///
-    /// # Errors
-    /// If not.
-    pub async fn check_session_api(&self, api: &SessionApi) -> Result<(), String> {
-        self.ask_session_api(api).await.map_err(|error| NoValue::from(error).into())
-    }
-
     pub async fn ask_session_api(&self, api: &SessionApi) -> Result<(), SessionApiError> {
         arena_eval::check(&self.client, api).await.map_err(|error| match error {
             SessionApiError::Other(why) => SessionApiError::Other(shorten(&one_line(&api.mask(&why)), MAX_TEXT)),
@@ -161,7 +153,7 @@ impl HttpMetricSource {
         })
     }
 
-    pub async fn take(
+    pub(crate) async fn take(
         &self,
         request: &MeasurementRequest,
         access: &dyn MeasurementAccess,
@@ -184,7 +176,11 @@ impl HttpMetricSource {
     }
 
     /// Asks the server that a query names.
-    pub async fn ask(&self, query: &MetricQuery, credentials: Option<&Credentials>) -> Result<Observation, NoValue> {
+    pub(crate) async fn ask(
+        &self,
+        query: &MetricQuery,
+        credentials: Option<&Credentials>,
+    ) -> Result<Observation, NoValue> {
         let observed = match query {
             MetricQuery::Prometheus { address, query } => {
                 prometheus::measure(&self.client, address, query, credentials).await.map(Observation::from)
@@ -200,7 +196,7 @@ impl HttpMetricSource {
         clean(observed, |text| mask(credentials, text))
     }
 
-    pub async fn scores(&self, evaluation: &str, api: &SessionApi) -> Result<Observation, NoValue> {
+    pub(crate) async fn scores(&self, evaluation: &str, api: &SessionApi) -> Result<Observation, NoValue> {
         clean(arena_eval::measure(&self.client, evaluation, api, self.explanations).await, |text| api.mask(text))
     }
 }

@@ -22,10 +22,10 @@ use serin_measurement::request::{
 use serin_workload::AgentSide;
 
 /// Decides the result of each measurement.
-pub type MetricScript = Box<dyn FnMut(&MeasurementRequest) -> Result<MeasuredValue, String> + Send>;
+pub(crate) type MetricScript = Box<dyn FnMut(&MeasurementRequest) -> Result<MeasuredValue, String> + Send>;
 
 /// The answer of one version to a message.
-pub type AnswerScript = Arc<dyn Fn(AgentSide, &str) -> String + Send + Sync>;
+pub(crate) type AnswerScript = Arc<dyn Fn(AgentSide, &str) -> String + Send + Sync>;
 
 /// How many samples each measurement of a share or of scores adds.
 const NEW_SAMPLES: u32 = 20;
@@ -33,7 +33,7 @@ const NEW_SAMPLES: u32 = 20;
 /// A source whose values come from a script. The samples of a verdict have that value as their
 /// mean.
 pub struct SimulatedMetrics {
-    pub script: Mutex<MetricScript>,
+    pub(crate) script: Mutex<MetricScript>,
     /// If set, this script answers the test conversations, and their cases decide the value.
     answers: Mutex<Option<AnswerScript>>,
     /// Whether an error of the script stands for a server that has no data.
@@ -82,7 +82,7 @@ impl SimulatedMetrics {
         *self.answers.lock() = Some(answers);
     }
 
-    pub async fn take(
+    pub(crate) async fn take(
         &self,
         request: &MeasurementRequest,
         access: &dyn MeasurementAccess,
@@ -159,6 +159,6 @@ impl MetricSource for SimulatedMetrics {
 }
 
 /// Simulated pods have no clients.
-pub fn no_connections() -> MeasuredValue {
+pub(crate) fn no_connections() -> MeasuredValue {
     MeasuredValue { value: MetricValue::ZERO, warnings: Vec::new() }
 }

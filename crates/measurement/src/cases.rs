@@ -9,7 +9,7 @@ use serin_base::ids::MetricValue;
 use serin_base::text::counted;
 
 /// How many failed cases a message names.
-pub const MAX_NAMED: usize = 3;
+pub(crate) const MAX_NAMED: usize = 3;
 
 /// The results of the conversations of one measurement.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -91,7 +91,7 @@ impl TestedCases {
     }
 
     /// Removes the answers of the agents, because more people can read the cluster than git.
-    pub fn without_answers(mut self) -> Self {
+    pub(crate) fn without_answers(mut self) -> Self {
         self.failed.iter_mut().for_each(|case| case.answers = None);
         self
     }
@@ -115,7 +115,7 @@ impl fmt::Display for FailedCase {
 }
 
 /// Names the first few cases.
-pub fn name_cases<'a>(cases: impl Iterator<Item = &'a FailedCase>) -> impl Iterator<Item = String> {
+pub(crate) fn name_cases<'a>(cases: impl Iterator<Item = &'a FailedCase>) -> impl Iterator<Item = String> {
     let mut cases: Vec<&FailedCase> = cases.collect();
     cases.sort_by_key(|case| case.stable);
     cases.into_iter().take(MAX_NAMED).map(ToString::to_string)

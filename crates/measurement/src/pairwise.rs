@@ -121,7 +121,7 @@ impl PairwiseResult {
         MetricValue::new((score * 1e4).round() / 1e4).unwrap_or(MetricValue::ZERO)
     }
 
-    pub fn without_answers(mut self) -> Self {
+    pub(crate) fn without_answers(mut self) -> Self {
         for case in &mut self.cases {
             case.answers = None;
         }
@@ -137,10 +137,6 @@ impl PairwiseResult {
 impl ComparedCase {
     pub fn is_lost(&self) -> bool {
         self.outcome == PairOutcome::Loss
-    }
-
-    pub fn winner(&self) -> &'static str {
-        if self.is_lost() { "stable is better" } else { "the candidate is better" }
     }
 
     /// The message, the answers of stable and of the candidate, and the reason, if they are quoted.

@@ -53,7 +53,6 @@ impl TemplateVersion {
 pub struct TakenMeasurement {
     /// When it was requested.
     pub at: Timestamp,
-    /// The value.
     pub value: MetricValue,
     /// Whether the value met the condition. With a `verdict`, whether the metric has not failed.
     pub passed: bool,

@@ -28,7 +28,6 @@ use serin_workload::AgentSide;
 /// Identifies a measurement. The engine ignores results for other targets.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MeasurementTarget {
-    /// The rollout.
     pub rollout: RolloutId,
     /// The name of the metric.
     pub metric: String,
@@ -61,7 +60,6 @@ impl MeasurementTarget {
 pub struct AnalysisRun {
     /// The number of the step, from 1. The background analysis has 0.
     pub step: usize,
-    /// The template.
     pub template: TemplateVersion,
     /// How many runs of the analysis have failed before.
     pub failed_runs: u32,
@@ -253,7 +251,6 @@ pub struct ScoredSession {
 /// The value of a metric at one time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MeasuredValue {
-    /// The value.
     pub value: MetricValue,
     /// What the server says about a doubtful result.
     pub warnings: Vec<String>,

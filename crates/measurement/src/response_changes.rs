@@ -19,22 +19,22 @@ const SHORTER: f64 = 0.67;
 /// The first tries of the cases that both versions have answered.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ResponseChanges {
-    pub cases: u32,
+    pub(crate) cases: u32,
     /// The means for one case.
-    pub characters: VersionSizes,
-    pub milliseconds: VersionSizes,
+    pub(crate) characters: VersionSizes,
+    pub(crate) milliseconds: VersionSizes,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub tokens: Option<VersionSizes>,
+    pub(crate) tokens: Option<VersionSizes>,
     /// The number of cases with each part that only one version has.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub parts: Vec<PartSizes>,
+    pub(crate) parts: Vec<PartSizes>,
     /// The number of items in all cases, for each list that has become shorter or longer.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub lists: Vec<PartSizes>,
+    pub(crate) lists: Vec<PartSizes>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PartSizes {
+pub(crate) struct PartSizes {
     #[serde(flatten)]
     part: ResponsePart,
     #[serde(flatten)]

@@ -16,8 +16,7 @@ const MAX_SILENT_DAYS: i64 = 3;
 #[serde(rename_all = "camelCase")]
 pub struct ClusterRecord {
     /// The version of this format.
-    pub version: FormatVersion,
-    /// The cluster.
+    pub(crate) version: FormatVersion,
     pub cluster: ClusterName,
     /// The last day on which Serin ran there, in UTC.
     pub active_on: Date,

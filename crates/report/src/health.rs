@@ -96,7 +96,7 @@ impl AgentStatus {
 }
 
 impl AgentCondition {
-    pub fn is_problem(&self) -> bool {
+    pub(crate) fn is_problem(&self) -> bool {
         self.health().is_problem()
     }
 

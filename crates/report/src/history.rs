@@ -71,9 +71,7 @@ impl fmt::Display for RolloutOutcome {
 pub struct RolloutHistory {
     /// The version of this format.
     pub version: FormatVersion,
-    /// The agent.
     pub agent: AgentKey,
-    /// The rollout.
     pub rollout: RolloutId,
     /// Pack and version of the candidate.
     pub candidate: String,
@@ -136,7 +134,6 @@ pub struct RolloutHistory {
 pub struct PromotionRevert {
     /// When Serin noticed it.
     pub at: Timestamp,
-    /// The commit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub commit: Option<CommitSha>,
 }

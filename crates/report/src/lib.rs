@@ -30,7 +30,7 @@ mod next;
 pub mod outlook;
 mod pods;
 pub mod preset;
-pub mod rejection;
+mod rejection;
 mod shown;
 mod sources;
 mod start;

@@ -72,7 +72,7 @@ impl AgentView {
     }
 
     /// The step in progress.
-    pub fn current(&self) -> Option<&StepView> {
+    pub(crate) fn current(&self) -> Option<&StepView> {
         self.steps.iter().find(|step| step.state == StepState::Current)
     }
 

@@ -85,7 +85,6 @@ impl From<&Deployment> for PodCounts {
 /// A pod that is not ready.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct UnreadyPod {
-    /// Its name.
     pub name: String,
     /// The reason in one word, such as `ImagePullBackOff`.
     pub reason: String,

@@ -28,7 +28,7 @@ impl AgentStatus {
     }
 
     /// What Serin has done with a version whose rollout has ended for this `reason`.
-    pub fn rollback_verb(&self, reason: Option<&str>) -> &'static str {
+    pub(crate) fn rollback_verb(&self, reason: Option<&str>) -> &'static str {
         let mode = if self.has_only_rejected(reason) { self.mode() } else { RolloutMode::Canary };
         mode.words().rejected
     }

@@ -31,7 +31,6 @@ pub struct SourcesStatus {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct SourceStatus {
-    /// Its name.
     pub name: SourceName,
     /// The address of its repository, without credentials.
     #[serde(default, skip_serializing_if = "String::is_empty")]

@@ -17,12 +17,12 @@ const IMAGES: &str = "images";
 pub struct RolloutStart {
     /// The references of stable as a spec has them, and the digests of their `content`. With an
     /// edit of the pods, also its `images`.
-    pub stable: Value,
+    pub(crate) stable: Value,
     /// The references of the candidate, in the same form as `stable`.
     pub candidate: Value,
     /// All steps in words.
     #[serde(default)]
-    pub steps: Vec<String>,
+    pub(crate) steps: Vec<String>,
     /// Whether the candidate is an edit of the spec, whose promotion needs no commit.
     #[serde(default, rename = "isEdit", skip_serializing_if = "std::ops::Not::not")]
     pub is_edit: bool,

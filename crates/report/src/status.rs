@@ -27,9 +27,7 @@ use serin_engine::status::waits_for::WaitsFor;
 pub struct AgentStatus {
     /// The version of this format.
     pub version: FormatVersion,
-    /// The agent.
     pub agent: AgentKey,
-    /// Its labels.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, String>,
     /// When the agent was created.
@@ -78,7 +76,6 @@ pub struct AgentStatus {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RolloutStatus {
-    /// Its id.
     pub id: RolloutId,
     /// The number of the current step, from 1. `None` during a rollback.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -157,7 +154,7 @@ pub struct AgentCondition {
     pub message: String,
     /// When `status` last changed.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub last_transition: Option<Timestamp>,
+    pub(crate) last_transition: Option<Timestamp>,
 }
 
 impl AgentCondition {
@@ -169,7 +166,7 @@ impl AgentCondition {
     }
 
     /// All conditions in the status of `object`, in the same order. Missing fields are empty.
-    pub fn all_of(object: &Object) -> Vec<Self> {
+    pub(crate) fn all_of(object: &Object) -> Vec<Self> {
         let conditions = object.at("/status/conditions").and_then(Value::as_array).into_iter().flatten();
         let text = |condition: &Value, field: &str| condition[field].as_str().unwrap_or_default().to_owned();
         conditions
@@ -188,7 +185,6 @@ impl AgentCondition {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct LastOutcome {
-    /// The rollout.
     pub rollout: RolloutId,
     /// How it ended.
     pub outcome: RolloutOutcome,

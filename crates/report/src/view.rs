@@ -75,7 +75,7 @@ pub struct AgentView {
     pub has_history: bool,
     /// The names of their candidates.
     #[serde(skip)]
-    pub names: BTreeMap<RolloutId, String>,
+    pub(crate) names: BTreeMap<RolloutId, String>,
     /// How to see the answers of a rejected version. Only `serin status AGENT` sets this.
     #[serde(skip)]
     pub answers: Vec<String>,
@@ -135,7 +135,7 @@ pub struct DecisionView {
     /// Promoted or rolled back.
     pub outcome: RolloutOutcome,
     /// The name and version of the candidate.
-    pub candidate: String,
+    pub(crate) candidate: String,
     /// The reason of a rollback.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,

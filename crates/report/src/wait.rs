@@ -50,7 +50,7 @@ impl ChangeResult {
     }
 
     /// The result for a `verdict`.
-    pub fn of(verdict: &ReleaseVerdict, seen: &WaitContext<'_>) -> Self {
+    pub(crate) fn of(verdict: &ReleaseVerdict, seen: &WaitContext<'_>) -> Self {
         match verdict.state {
             VerdictState::Pending => Self::Pending(match (verdict.cause, seen.rollout) {
                 (VerdictCause::OnTrial | VerdictCause::Promoting, Some(progress)) => progress.to_owned(),
@@ -76,10 +76,10 @@ impl ChangeResult {
 }
 
 /// What a wait adds to the words of a verdict. It never changes the exit code.
-pub struct WaitContext<'a> {
-    pub mode: RolloutMode,
+pub(crate) struct WaitContext<'a> {
+    pub(crate) mode: RolloutMode,
     /// The message of the rollout in progress.
-    pub rollout: Option<&'a str>,
+    pub(crate) rollout: Option<&'a str>,
     /// Says that a live release had no test.
-    pub untested: Option<&'a str>,
+    pub(crate) untested: Option<&'a str>,
 }

@@ -26,7 +26,7 @@ const FLAGS: [&str; 11] = [
 ];
 
 /// The keys Tab and Enter, as WebDriver names them.
-pub const TAB: char = '\u{e004}';
+pub(crate) const TAB: char = '\u{e004}';
 pub const ENTER: char = '\u{e007}';
 
 /// A browser with one tab. Dropping it ends it.

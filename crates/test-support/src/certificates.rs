@@ -46,7 +46,7 @@ pub fn write(pem: &str) -> PathBuf {
 }
 
 /// The TLS configuration of a server, and its certificate in PEM.
-pub fn server(shown: Shown) -> (Arc<ServerConfig>, String) {
+pub(crate) fn server(shown: Shown) -> (Arc<ServerConfig>, String) {
     let key = KeyPair::generate().expect("a key");
     let host = if shown == Shown::OtherHost { "git.example" } else { "127.0.0.1" };
     let mut params = CertificateParams::new(vec![host.to_owned()]).expect("a host");

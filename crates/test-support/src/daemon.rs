@@ -30,7 +30,7 @@ impl Daemon {
     }
 
     /// Sends a GET request, and returns the whole answer.
-    pub fn http(&self, path: &str) -> Option<String> {
+    pub(crate) fn http(&self, path: &str) -> Option<String> {
         let mut socket = std::net::TcpStream::connect(("127.0.0.1", self.port)).ok()?;
         let request = format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
         socket.write_all(request.as_bytes()).ok()?;

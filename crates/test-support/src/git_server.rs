@@ -93,7 +93,7 @@ impl GitServer {
     }
 
     /// The credentials and certificates that a client needs.
-    pub fn access(&self) -> Access {
+    pub(crate) fn access(&self) -> Access {
         match self.protocol {
             Protocol::Git | Protocol::Http => Access::default(),
             Protocol::Https(_) => Access { ca_file: Some(certificates::authority_file()), ..Access::default() },
@@ -125,12 +125,12 @@ impl GitServer {
 
     /// Installs the shell script `script` as the hook `hook` (`pre-receive`, `update`, ...) of the
     /// repository `name`.
-    pub fn install_hook(&self, name: &str, hook: &str, script: &str) {
+    pub(crate) fn install_hook(&self, name: &str, hook: &str, script: &str) {
         process::install_hook(&self.repository(name), hook, script);
     }
 
     /// Removes a hook.
-    pub fn remove_hook(&self, name: &str, hook: &str) {
+    pub(crate) fn remove_hook(&self, name: &str, hook: &str) {
         std::fs::remove_file(self.repository(name).join("hooks").join(hook)).expect("an installed hook");
     }
 

@@ -67,7 +67,7 @@ struct Rule {
 
 impl Kubelet {
     /// Starts a kubelet on a thread of its own.
-    pub fn start(kubeconfig: PathBuf) -> Self {
+    pub(crate) fn start(kubeconfig: PathBuf) -> Self {
         let (orders, inbox) = mpsc::unbounded_channel();
         std::thread::spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
@@ -79,7 +79,7 @@ impl Kubelet {
     /// Sets a rule for the pods in `namespace` whose names begin with `name_prefix`. The rule with
     /// the longest prefix applies, and of these the newest. Returns when the status of the existing
     /// pods is written.
-    pub async fn set(&self, namespace: &str, name_prefix: &str, behaviour: Behaviour) {
+    pub(crate) async fn set(&self, namespace: &str, name_prefix: &str, behaviour: Behaviour) {
         let (done, wait) = oneshot::channel();
         let given = Instant::now();
         let rule = Rule { namespace: namespace.into(), name_prefix: name_prefix.into(), behaviour, given };

@@ -42,7 +42,7 @@ impl Drop for PodLog {
 
 impl PodLog {
     /// Starts to record. Returns after the first sample.
-    pub async fn start(client: kube::Client, namespace: &str) -> Self {
+    pub(crate) async fn start(client: kube::Client, namespace: &str) -> Self {
         let samples = Arc::new(Mutex::new(Vec::new()));
         let (listed, wait) = oneshot::channel();
         let kind = ApiResource::from_gvk(&GroupVersionKind::gvk("", "v1", "Pod"));
@@ -125,7 +125,7 @@ pub fn is_ready(pod: &Value) -> bool {
 }
 
 /// The pack version that a pod was made for.
-pub fn version_of(pod: &Value) -> &str {
+pub(crate) fn version_of(pod: &Value) -> &str {
     let containers = pod["spec"]["containers"].as_array().into_iter().flatten();
     let mut variables = containers.flat_map(|container| container["env"].as_array().into_iter().flatten());
     let version = variables.find(|variable| variable["name"] == "OMNIA_PROMPTPACK_VERSION");

@@ -101,7 +101,7 @@ pub fn install_hook(repository: &Path, hook: &str, script: &str) {
 }
 
 /// The binary that cargo has built for the running test or benchmark.
-pub fn serin_binary() -> &'static Path {
+pub(crate) fn serin_binary() -> &'static Path {
     static PATH: OnceLock<PathBuf> = OnceLock::new();
     PATH.get_or_init(|| std::env::var_os("CARGO_BIN_EXE_serin").expect("cargo sets CARGO_BIN_EXE_serin").into())
 }
@@ -151,7 +151,7 @@ pub fn free_port() -> u16 {
 
 /// Listens on `address`. Waits until the port is free: a closed socket stays open in child processes
 /// that have not yet started their program.
-pub fn listen(address: impl Into<SocketAddr>) -> TcpListener {
+pub(crate) fn listen(address: impl Into<SocketAddr>) -> TcpListener {
     const ATTEMPTS: u32 = 3_000;
     let address = address.into();
     for _ in 0..ATTEMPTS {

@@ -91,7 +91,7 @@ impl Site {
     }
 
     /// How many updates of branches the server has had.
-    pub fn moves(&self) -> usize {
+    pub(crate) fn moves(&self) -> usize {
         let log = std::fs::read_to_string(self.server.repository(REPOSITORY).join(MOVES)).unwrap_or_default();
         log.lines().count()
     }

@@ -12,7 +12,7 @@ use super::process::{self, Running};
 pub const HOST_KEYS: [&str; 3] = ["ed25519", "ecdsa", "rsa"];
 
 /// Starts a server on `port` whose files are in `directory`.
-pub fn start(port: u16, directory: &Path) -> Running {
+pub(crate) fn start(port: u16, directory: &Path) -> Running {
     start_with(port, directory, "")
 }
 

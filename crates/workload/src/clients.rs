@@ -16,7 +16,7 @@ pub struct A2aClient<'a> {
     /// The agent that it calls.
     pub address: A2aAddress<'a>,
     /// The entry in the manifest.
-    pub manifest: &'a Value,
+    pub(crate) manifest: &'a Value,
 }
 
 /// The agent that an A2A client calls.

@@ -11,7 +11,6 @@ use super::{Facades, Inputs, RenderError};
 pub const DEFAULT_FACADE_IMAGE: &str = "ghcr.io/altairalabs/omnia-facade:latest";
 /// The default runtime image of `promptkit`. Other frameworks have none.
 pub const DEFAULT_RUNTIME_IMAGE: &str = "ghcr.io/altairalabs/omnia-runtime:latest";
-/// The default framework.
 pub const DEFAULT_FRAMEWORK: &str = "promptkit";
 const PULL_POLICY: &str = "IfNotPresent";
 

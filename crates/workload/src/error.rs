@@ -16,12 +16,7 @@ pub enum RenderError {
     NoFacade,
     /// The ToolRegistry is in another namespace.
     #[error("ToolRegistry \"{namespace}/{name}\" must be in the namespace of the agent")]
-    ToolRegistryCrossNamespace {
-        /// The name.
-        name: String,
-        /// The namespace.
-        namespace: String,
-    },
+    ToolRegistryCrossNamespace { name: String, namespace: String },
     /// A standalone container cannot get the key of a Provider in another namespace.
     #[error(
         "the pods cannot read the Secret of Provider \"{namespace}/{name}\"; move both to the namespace of the agent"
@@ -29,7 +24,6 @@ pub enum RenderError {
     CredentialCrossNamespace {
         /// The name of the Provider.
         name: String,
-        /// Its namespace.
         namespace: String,
     },
     /// A standalone container needs a Provider that Serin cannot read.
@@ -42,16 +36,12 @@ pub enum RenderError {
     #[error(
         "ServiceAccount {name:?} is not allowed; add it to the setting `serviceAccounts` of the source, or remove it from the agent"
     )]
-    ServiceAccountNotAllowed {
-        /// The name.
-        name: String,
-    },
+    ServiceAccountNotAllowed { name: String },
     /// The authentication of a tool handler is not supported.
     #[error("tool handler {handler:?}: {why}")]
     ToolAuthUnsupported {
         /// The name of the handler.
         handler: String,
-        /// Why.
         why: &'static str,
     },
     /// The configuration of a tool handler is invalid.
@@ -59,7 +49,6 @@ pub enum RenderError {
     ToolInvalid {
         /// The name of the handler.
         handler: String,
-        /// Why.
         why: String,
     },
     /// The AgentRuntime has no uid for owner references.

@@ -60,22 +60,22 @@ impl<'a> Facades<'a> {
     }
 
     /// The manifest of the primary facade.
-    pub fn primary(&self) -> &'a Value {
+    pub(crate) fn primary(&self) -> &'a Value {
         self.primary
     }
 
     /// The port of the primary facade.
-    pub fn port(&self) -> u16 {
+    pub(crate) fn port(&self) -> u16 {
         port(self.primary, "/port").unwrap_or(DEFAULT_PORT)
     }
 
     /// Whether the pod has a single container, because the agent serves A2A without a websocket.
-    pub fn is_standalone_a2a(&self) -> bool {
+    pub(crate) fn is_standalone_a2a(&self) -> bool {
         self.websocket.is_none() && self.a2a.is_some()
     }
 
     /// The port of A2A beside a websocket facade.
-    pub fn second_a2a_port(&self) -> Option<u16> {
+    pub(crate) fn second_a2a_port(&self) -> Option<u16> {
         self.second_a2a().map(|facade| port(facade, "/a2a/port").unwrap_or(DEFAULT_A2A_PORT))
     }
 
@@ -85,17 +85,17 @@ impl<'a> Facades<'a> {
     }
 
     /// The port of the MCP server.
-    pub fn mcp_port(&self) -> Option<u16> {
+    pub(crate) fn mcp_port(&self) -> Option<u16> {
         self.mcp.map(|facade| port(facade, "/mcp/port").unwrap_or(DEFAULT_MCP_PORT))
     }
 
     /// The configuration of A2A.
-    pub fn a2a(&self) -> Option<&'a Value> {
+    pub(crate) fn a2a(&self) -> Option<&'a Value> {
         self.a2a.and_then(|facade| facade.get("a2a")).filter(|a2a| a2a.is_object())
     }
 
     /// The handler of the primary facade. Default: `runtime`.
-    pub fn handler(&self) -> &'a str {
+    pub(crate) fn handler(&self) -> &'a str {
         text(self.primary, "/handler").unwrap_or("runtime")
     }
 
@@ -114,7 +114,7 @@ impl<'a> Facades<'a> {
     }
 
     /// `terminationGracePeriodSeconds` of the pod.
-    pub fn grace_period_seconds(&self) -> u64 {
+    pub(crate) fn grace_period_seconds(&self) -> u64 {
         self.drain_seconds() + GRACE_BEYOND_DRAIN_SECONDS
     }
 

@@ -69,7 +69,6 @@ pub struct Inputs<'a> {
     /// URLs of the AgentRuntimes that the A2A clients of the agent refer to. Clients without a URL
     /// are not rendered.
     pub a2a_peers: &'a BTreeMap<AgentKey, String>,
-    /// The settings.
     pub settings: &'a WorkloadSettings,
 }
 
@@ -111,7 +110,6 @@ pub enum MeshUse {
     Detect,
     /// If the CRDs of Istio are installed.
     Always,
-    /// Never.
     Never,
 }
 
@@ -143,9 +141,9 @@ impl WorkloadSettings {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SessionApiToken {
     /// The audience. Empty: that of the API server.
-    pub audience: String,
+    pub(crate) audience: String,
     /// The lifetime in seconds. The kubelet renews the token in time.
-    pub expiration_seconds: u32,
+    pub(crate) expiration_seconds: u32,
 }
 
 impl Default for SessionApiToken {
@@ -157,12 +155,11 @@ impl Default for SessionApiToken {
 /// What agents get from the Workspace of their namespace.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Workspace {
-    /// The name.
-    pub name: String,
+    pub(crate) name: String,
     /// The uid, which identifies the memory shared by sessions.
-    pub uid: Option<String>,
+    pub(crate) uid: Option<String>,
     /// The ServiceAccount for agents without one. Default: `<agent>-facade`.
-    pub service_account: Option<String>,
+    pub(crate) service_account: Option<String>,
     /// Labels of the pods. Those of the agent take precedence.
     pub pod_labels: BTreeMap<String, String>,
     /// Annotations of the pods. Those of the agent take precedence.

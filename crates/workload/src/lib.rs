@@ -61,9 +61,8 @@ pub use earlier_templates::earlier_deployments;
 pub use error::RenderError;
 pub use eval_worker::{needs_eval_worker, render_eval_worker, service_group};
 pub use facades::{Facades, ManagementPorts};
-pub use inputs::{
-    AgentSide, Inputs, MeshUse, ResolvedProvider, SESSION_API_AUDIENCE, SessionApiToken, WorkloadSettings, Workspace,
-};
+pub(crate) use inputs::SessionApiToken;
+pub use inputs::{AgentSide, Inputs, MeshUse, ResolvedProvider, SESSION_API_AUDIENCE, WorkloadSettings};
 pub use render::version_keys;
 pub use render::{owned_by, render};
 pub use service::{render_track_service, service_port};

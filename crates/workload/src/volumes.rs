@@ -49,7 +49,6 @@ pub(super) fn session_token(token: &SessionApiToken) -> Value {
 /// The volumes of a pod and the mounts of its containers.
 #[derive(Default)]
 pub(super) struct Volumes {
-    /// The volumes.
     pub(super) volumes: Vec<Value>,
     /// Mounts of the facade container.
     pub(super) facade: Vec<Value>,

@@ -14,13 +14,13 @@ use serin_manifest::{Desired, assemble};
 
 /// The last common commit with the branch that Serin follows, as the clone knows it. Without that
 /// branch, the last commit.
-pub fn commit_before(checkout: &Checkout, options: &SourceOptions) -> Option<CommitSha> {
+pub(crate) fn commit_before(checkout: &Checkout, options: &SourceOptions) -> Option<CommitSha> {
     let tip = options.branch.as_ref().and_then(|branch| checkout.remote_tip(branch));
     tip.and_then(|tip| checkout.merge_base(tip.as_str())).or_else(|| checkout.head())
 }
 
 /// The note that the branch has commits that the clone does not build on.
-pub fn behind_note(checkout: &Checkout, options: &SourceOptions) -> Option<String> {
+pub(crate) fn behind_note(checkout: &Checkout, options: &SourceOptions) -> Option<String> {
     let branch = options.branch.as_ref()?;
     let tip = checkout.remote_tip(branch)?;
     let is_behind = commit_before(checkout, options)? != tip;

@@ -42,9 +42,9 @@ use serin_manifest::{
     propose_all_kinds, restart_note,
 };
 
-pub use crate::cli::check::before::{behind_note, commit_before};
+pub(crate) use crate::cli::check::before::{behind_note, commit_before};
 
-pub const EXAMPLES: &str = "\
+pub(crate) const EXAMPLES: &str = "\
 Examples:
   serin check --config .serin-values.yaml   check the source that serin init has set up
   serin check                               check the current directory
@@ -55,32 +55,32 @@ Examples:
 /// Flags of `serin check`.
 #[derive(Debug, clap::Args)]
 #[command(args(setting_flags("check")))]
-pub struct CheckArgs {
+pub(crate) struct CheckArgs {
     /// Files and directories to validate, or - for stdin [default: the source's directory from
     /// --config, or the current directory]
     #[arg(value_name = "PATH")]
-    pub paths: Vec<PathBuf>,
+    pub(crate) paths: Vec<PathBuf>,
 
     /// Output format: text, json, sarif or github
     #[arg(short, long, value_enum, default_value_t = CheckFormat::Text, hide_possible_values = true, value_name = "FORMAT")]
-    pub output: CheckFormat,
+    pub(crate) output: CheckFormat,
 
     /// Minimum severity that causes exit code 1: warning (all findings) or error
     #[arg(long, value_enum, default_value_t = FailOn::Warning, hide_possible_values = true, value_name = "SEVERITY")]
-    pub fail_on: FailOn,
+    pub(crate) fail_on: FailOn,
 
     /// Settings file for serin run; provides the source's directory, kinds and namespaces
     #[arg(long, value_name = "FILE", env = "SERIN_CONFIG", help_heading = "Source")]
-    pub config: Option<String>,
+    pub(crate) config: Option<String>,
 
     /// Source to use from the settings file [default: the only source]
     #[arg(long, value_name = "NAME", requires = "config", help_heading = "Source")]
-    pub source: Option<String>,
+    pub(crate) source: Option<String>,
 }
 
 /// `--output`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum CheckFormat {
+pub(crate) enum CheckFormat {
     /// For people.
     Text,
     /// One JSON object.
@@ -93,7 +93,7 @@ pub enum CheckFormat {
 
 /// `--fail-on`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum FailOn {
+pub(crate) enum FailOn {
     /// Errors and warnings.
     Warning,
     /// Only errors.
@@ -102,20 +102,20 @@ pub enum FailOn {
 
 /// The result of a check.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct CheckReport {
+pub(crate) struct CheckReport {
     /// The problems, sorted by file and line.
-    pub findings: Vec<Diagnostic>,
+    pub(crate) findings: Vec<Diagnostic>,
     /// The number of manifest files.
-    pub files: usize,
+    pub(crate) files: usize,
     /// The number of objects in them, valid or not.
-    pub objects: usize,
+    pub(crate) objects: usize,
     /// Effects of the change that are not wrong, but may surprise.
-    pub notes: Vec<String>,
+    pub(crate) notes: Vec<String>,
 }
 
 impl CheckReport {
     /// The number of findings with this severity.
-    pub fn count(&self, severity: DiagnosticSeverity) -> usize {
+    pub(crate) fn count(&self, severity: DiagnosticSeverity) -> usize {
         self.findings.iter().filter(|finding| finding.severity == severity).count()
     }
 }
@@ -124,7 +124,7 @@ impl CheckReport {
 ///
 /// # Errors
 /// If the settings are invalid, a file cannot be read, or there are no manifests.
-pub fn run(args: &CheckArgs, given: GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
+pub(crate) fn run(args: &CheckArgs, given: GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
     let CheckArgs { paths, output, fail_on, config, source } = args;
     let here = &environment.current_dir;
     let tree = WorkingTree::around(here).map_err(unreadable)?;

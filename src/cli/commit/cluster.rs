@@ -19,8 +19,7 @@ use serin_report::{ClusterRecord, DecidedDirectory, SourceStatus};
 
 /// The cluster that decides about a file, as far as it is known.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct DecidingCluster {
-    /// Its name.
+pub(crate) struct DecidingCluster {
     name: Option<ClusterName>,
     status_branch: Option<BranchName>,
     /// Whether a push without a signature would stop this cluster, or another one.
@@ -33,7 +32,7 @@ pub struct DecidingCluster {
 
 /// What a freeze does to a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DuringFreeze {
+pub(crate) enum DuringFreeze {
     /// The command has an effect after the freeze.
     Waits,
     /// The command has an effect at once.
@@ -53,7 +52,7 @@ struct Destination {
 ///
 /// # Errors
 /// If the cluster does not have the agent, or the flags name another cluster.
-pub async fn find_live_agent(
+pub(crate) async fn find_live_agent(
     agent: &AgentKey,
     given: &GivenSettings,
     environment: &Environment,
@@ -70,7 +69,7 @@ impl DecidingCluster {
     ///
     /// # Errors
     /// If a commit to `file` would have no effect.
-    pub fn find(
+    pub(crate) fn find(
         clone: &UserClone,
         tip: &CommitSha,
         file: &TreePath,
@@ -120,7 +119,7 @@ impl DecidingCluster {
     }
 
     /// The status of an agent: the one in the cluster, or else the one on the status branch.
-    pub async fn status_of(
+    pub(crate) async fn status_of(
         &self,
         agent: &AgentKey,
         live: Result<AgentInCluster, Failure>,
@@ -145,12 +144,12 @@ impl DecidingCluster {
     }
 
     /// Leaves the name of the cluster out of messages, because others may apply the commit too.
-    pub fn without_name(self) -> Self {
+    pub(crate) fn without_name(self) -> Self {
         Self { name: None, ..self }
     }
 
     /// When a commit has an effect, as the beginning of a sentence.
-    pub fn when(&self, during_freeze: DuringFreeze) -> String {
+    pub(crate) fn when(&self, during_freeze: DuringFreeze) -> String {
         match (&self.freeze, during_freeze, &self.name) {
             (Some(freeze), DuringFreeze::Waits, _) => format!("Rollouts are {freeze}. When the freeze ends"),
             (_, _, Some(name)) => format!("When Serin in cluster {name} fetches this commit"),

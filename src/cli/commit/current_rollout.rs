@@ -16,7 +16,7 @@ use serin_report::status::{AgentCondition, RolloutStatus};
 impl AgentInGit {
     /// Checks that the rollout in progress is for the newest version. For a followed Deployment,
     /// that is the deployed version. Otherwise, it is `candidate`, the version in git.
-    pub fn check_rollout_of(&self, candidate: &str) -> Result<(), Failure> {
+    pub(crate) fn check_rollout_of(&self, candidate: &str) -> Result<(), Failure> {
         if let Some(record) = self.deploy_record() {
             self.check_record_is_current(record)?;
         }
@@ -51,7 +51,7 @@ impl AgentInGit {
     }
 
     /// Warns that git has a newer commit, which the candidate may not include.
-    pub fn newer_commit_note(&self) -> Option<String> {
+    pub(crate) fn newer_commit_note(&self) -> Option<String> {
         let commit = self.deploy_record()?.possibly_undeployed_change()?.short();
         Some(format!("commit {commit} is newer than this version; if it has your fix, deploy it first"))
     }

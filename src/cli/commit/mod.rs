@@ -55,9 +55,9 @@ use serin_manifest::decision::request::{abort_branch, change_branch};
 use serin_report::abort_notes::abort_notes;
 use serin_report::status::{AgentStatus, RolloutStatus};
 
-pub use cluster::{DecidingCluster, DuringFreeze, find_live_agent};
+pub(crate) use cluster::{DecidingCluster, DuringFreeze, find_live_agent};
 
-pub const HELP: &str = "\
+pub(crate) const HELP: &str = "\
 Each command takes effect when Serin fetches its commit:
   resume    ends a timed or indefinite pause, and starts the next step
   promote   sends all traffic to the candidate, and skips the remaining steps
@@ -90,42 +90,42 @@ const AGAIN: &str = "run the command again";
 )))]
 #[command(mut_arg("cluster-name", |arg| arg.help("Cluster whose status branch to read if there is no cluster connection")))]
 #[command(mut_arg("status-branch", |arg| arg.help("Status branch [default: the only branch under serin/status/]")))]
-pub struct CommitArgs {
+pub(crate) struct CommitArgs {
     /// Agent: NAME or NAMESPACE/NAME
     #[arg(value_name = "AGENT")]
-    pub agent: String,
+    pub(crate) agent: String,
 
     /// Namespace of the agent
     #[arg(short, long, value_name = "NAME")]
-    pub namespace: Option<String>,
+    pub(crate) namespace: Option<String>,
 
     #[command(flatten)]
     #[doc = "What to do with the commit."]
-    pub commit: CommitFlags,
+    pub(crate) commit: CommitFlags,
 }
 
 /// Flags of all commands that commit.
 #[derive(Clone, Debug, Default, clap::Args)]
-pub struct CommitFlags {
+pub(crate) struct CommitFlags {
     /// Reason to add to the commit message
     #[arg(short, long, value_name = "TEXT")]
-    pub message: Option<String>,
+    pub(crate) message: Option<String>,
 
     /// Do not ask for confirmation
     #[arg(short, long)]
-    pub yes: bool,
+    pub(crate) yes: bool,
 
     /// Show the change without committing it
     #[arg(long)]
-    pub dry_run: bool,
+    pub(crate) dry_run: bool,
 
     /// Commit to the current branch without pushing
     #[arg(long, conflicts_with = "repo")]
-    pub no_push: bool,
+    pub(crate) no_push: bool,
 
     /// Push the commit to a new branch and open a pull request
     #[arg(long, conflicts_with = "no_push")]
-    pub pull_request: bool,
+    pub(crate) pull_request: bool,
 }
 
 /// What a command knows about its agent.
@@ -154,7 +154,7 @@ pub struct AgentInGit {
 
 impl AgentInGit {
     /// Pack and version of the candidate.
-    pub fn candidate(&self) -> Result<String, Failure> {
+    pub(crate) fn candidate(&self) -> Result<String, Failure> {
         let title = title(&self.manifest).or_else(|| title(&self.edit_on_trial()?));
         let deployed = self.deploy_record().and(self.rollout()).map(|it| it.candidate_version.clone());
         let rejected = || Some(self.deployed_rejection()?.candidate.title.clone());
@@ -162,23 +162,23 @@ impl AgentInGit {
     }
 
     /// What Serin knows about the Deployment that the agent follows.
-    pub fn deploy_record(&self) -> Option<&DeployRecord> {
+    pub(crate) fn deploy_record(&self) -> Option<&DeployRecord> {
         self.status.as_ref().ok()?.state.as_ref()?.followed.as_deref()
     }
 
     /// The rejection of the version that both the followed Deployment and git have.
-    pub fn deployed_rejection(&self) -> Option<&RejectedCandidate> {
+    pub(crate) fn deployed_rejection(&self) -> Option<&RejectedCandidate> {
         let digest = self.deploy_record().filter(|record| !record.is_reverted())?.digest()?;
         self.status.as_ref().ok()?.state.as_ref()?.rejection(digest)
     }
 
     /// Whether an edit of the versions in the spec is rolled out.
-    pub fn rolls_out_edits(&self) -> bool {
+    pub(crate) fn rolls_out_edits(&self) -> bool {
         self.on_edit() != OnEdit::Apply
     }
 
     /// Which edits are rolled out. The settings of the source can say so, too.
-    pub fn on_edit(&self) -> OnEdit {
+    pub(crate) fn on_edit(&self) -> OnEdit {
         match OnEdit::of(&self.manifest) {
             OnEdit::Apply => self.status.as_ref().map_or(OnEdit::Apply, AgentStatus::on_edit),
             annotated => annotated,
@@ -186,7 +186,7 @@ impl AgentInGit {
     }
 
     /// The manifest with the settings of its source.
-    pub fn with_settings(&self) -> Object {
+    pub(crate) fn with_settings(&self) -> Object {
         let mut manifest = self.manifest.clone();
         manifest.set(&["metadata", "namespace"], self.key.namespace.as_str());
         self.content.iter().for_each(|content| content.annotate(&mut manifest));
@@ -194,24 +194,24 @@ impl AgentInGit {
         manifest
     }
 
-    pub fn as_applied(&self) -> ClusterManifest {
+    pub(crate) fn as_applied(&self) -> ClusterManifest {
         let state = self.status.as_ref().ok().and_then(|status| status.state.as_deref());
         ClusterManifest::of(Arc::new(self.with_settings()), state.unwrap_or(&RolloutState::default()))
     }
 
     /// The AgentRuntime as the cluster gets it, if its candidate is an edit of the spec in git.
-    pub fn edit_on_trial(&self) -> Option<Object> {
+    pub(crate) fn edit_on_trial(&self) -> Option<Object> {
         let ClusterManifest { object, edit } = self.as_applied();
         edit.filter(|edit| edit.stage == EditStage::Candidate).map(|_| Arc::unwrap_or_clone(object))
     }
 
     /// The edit in git that waits for the rollout of the candidate.
-    pub fn waiting_edit(&self) -> Option<String> {
+    pub(crate) fn waiting_edit(&self) -> Option<String> {
         self.as_applied().edit.filter(|edit| edit.stage == EditStage::Waiting).map(|edit| edit.title)
     }
 
     /// Makes an edit that needs a candidate.
-    pub fn edit(&self, edit: fn(&AgentKey, &Object) -> Option<ManualEdit>) -> Result<ManualEdit, Failure> {
+    pub(crate) fn edit(&self, edit: fn(&AgentKey, &Object) -> Option<ManualEdit>) -> Result<ManualEdit, Failure> {
         edit(&self.key, &self.manifest).ok_or_else(|| self.without_candidate())
     }
 
@@ -244,86 +244,86 @@ impl AgentInGit {
     }
 
     /// The rollout in progress, if that is known.
-    pub fn rollout(&self) -> Option<&RolloutStatus> {
+    pub(crate) fn rollout(&self) -> Option<&RolloutStatus> {
         self.status.as_ref().ok()?.rollout.as_ref()
     }
 }
 
 /// The steps in a manifest.
-pub fn steps(manifest: &Object) -> Vec<Step> {
+pub(crate) fn steps(manifest: &Object) -> Vec<Step> {
     let rollout = AgentRuntime::read(manifest).ok().and_then(|spec| spec.rollout);
     rollout.map(|rollout| rollout.steps).unwrap_or_default()
 }
 
 /// The step with this number, from 1.
-pub fn step(manifest: &Object, number: usize) -> Option<Step> {
+pub(crate) fn step(manifest: &Object, number: usize) -> Option<Step> {
     steps(manifest).into_iter().nth(number.checked_sub(1)?)
 }
 
 /// The commit of a command.
 #[derive(Debug)]
 pub struct PlannedCommit {
-    pub edit: ManualEdit,
+    pub(crate) edit: ManualEdit,
     /// The version whose content the objects of the agent get.
-    pub content: Option<ContentReturn>,
+    pub(crate) content: Option<ContentReturn>,
     /// What its message says after the subject.
-    pub reason: Option<String>,
+    pub(crate) reason: Option<String>,
     /// An earlier commit that it undoes.
-    pub undone: Option<CommitSha>,
+    pub(crate) undone: Option<CommitSha>,
     /// What happens to traffic when Serin fetches the commit, as the end of a sentence.
-    pub effect: String,
+    pub(crate) effect: String,
     /// Whether the effect waits for the end of a freeze.
-    pub during_freeze: DuringFreeze,
+    pub(crate) during_freeze: DuringFreeze,
     /// What the user may not expect.
-    pub notes: Vec<String>,
+    pub(crate) notes: Vec<String>,
     /// The command that the user may have meant.
-    pub hint: Option<&'static str>,
+    pub(crate) hint: Option<&'static str>,
 }
 
 impl PlannedCommit {
-    pub fn new(edit: ManualEdit, effect: String, during_freeze: DuringFreeze) -> Self {
+    pub(crate) fn new(edit: ManualEdit, effect: String, during_freeze: DuringFreeze) -> Self {
         Self { edit, content: None, reason: None, undone: None, effect, during_freeze, notes: Vec::new(), hint: None }
     }
 }
 
 /// What is known of a commit before it is made.
-pub struct ManualCommit<'a> {
+pub(crate) struct ManualCommit<'a> {
     /// The commit for which it was planned.
-    pub planned_at: &'a CommitSha,
-    pub message: &'a str,
+    pub(crate) planned_at: &'a CommitSha,
+    pub(crate) message: &'a str,
     /// The files that change.
-    pub paths: &'a [TreePath],
+    pub(crate) paths: &'a [TreePath],
     /// The rollout that it aborts. Serin acts on its pull request before the merge.
-    pub aborts: Option<(&'a AgentKey, &'a RolloutId)>,
+    pub(crate) aborts: Option<(&'a AgentKey, &'a RolloutId)>,
     /// See [`SteeringCommand::without_git`].
-    pub without_git: Option<&'a str>,
+    pub(crate) without_git: Option<&'a str>,
 }
 
 /// The manifest or the rollout is in a state in which the command has no effect.
-pub fn nothing_to_do(why: &str) -> Failure {
+pub(crate) fn nothing_to_do(why: &str) -> Failure {
     not_found(why)
 }
 
 type CommitPlanner<'a> = &'a dyn Fn(&AgentInGit) -> Result<PlannedCommit, Failure>;
 
 /// What is particular to a command.
-pub struct SteeringCommand<'a> {
-    pub plan: CommitPlanner<'a>,
-    pub depth: CloneDepth,
+pub(crate) struct SteeringCommand<'a> {
+    pub(crate) plan: CommitPlanner<'a>,
+    pub(crate) depth: CloneDepth,
     /// Whether it waits until Serin has started the rollout of the newest commit.
-    pub awaits_rollout: bool,
+    pub(crate) awaits_rollout: bool,
     /// What to do instead if git does not answer.
-    pub without_git: Option<&'a str>,
+    pub(crate) without_git: Option<&'a str>,
 }
 
 impl<'a> SteeringCommand<'a> {
-    pub fn new(plan: CommitPlanner<'a>) -> Self {
+    pub(crate) fn new(plan: CommitPlanner<'a>) -> Self {
         Self { plan, depth: CloneDepth::Tip, awaits_rollout: false, without_git: None }
     }
 }
 
 /// Plans a commit, shows it, asks, commits and pushes.
-pub fn run(
+pub(crate) fn run(
     args: &CommitArgs,
     given: &GivenSettings,
     environment: &Environment,
@@ -445,7 +445,7 @@ pub fn run(
 
 impl CommitFlags {
     /// The clone to commit in, and the commit to build on.
-    pub fn open_clone(
+    pub(crate) fn open_clone(
         &self,
         given: &GivenSettings,
         environment: &Environment,
@@ -468,13 +468,13 @@ impl CommitFlags {
     }
 
     /// When the commit has an effect, as the beginning of a sentence.
-    pub fn when(&self, cluster: &DecidingCluster, during_freeze: DuringFreeze) -> String {
+    pub(crate) fn when(&self, cluster: &DecidingCluster, during_freeze: DuringFreeze) -> String {
         let when = cluster.when(during_freeze);
         if self.pull_request { format!("{when} after its merge") } else { when }
     }
 
     /// Asks, commits and pushes. `contents` returns the new contents of the files.
-    pub fn finish(
+    pub(crate) fn finish(
         &self,
         clone: &UserClone,
         cluster: &DecidingCluster,
@@ -578,7 +578,7 @@ fn in_clone(given: &GivenSettings, clone: &UserClone, environment: &Environment)
 }
 
 /// Prints the change of a file as git does.
-pub fn print_diff(path: &TreePath, before: &[u8], after: &[u8]) -> Result<(), Failure> {
+pub(crate) fn print_diff(path: &TreePath, before: &[u8], after: &[u8]) -> Result<(), Failure> {
     let diff = TextDiff::from_lines(&*decode_lossy(before), &*decode_lossy(after))
         .unified_diff()
         .header(&format!("a/{path}"), &format!("b/{path}"))
@@ -587,11 +587,11 @@ pub fn print_diff(path: &TreePath, before: &[u8], after: &[u8]) -> Result<(), Fa
     print_result(&diff.lines().map(|line| paint.diff_line(line) + "\n").collect::<String>())
 }
 
-pub fn is_confirmed(question: &str) -> Result<bool, Failure> {
+pub(crate) fn is_confirmed(question: &str) -> Result<bool, Failure> {
     is_confirmed_on(io::stdin().lock(), question)
 }
 
-pub fn is_confirmed_on(mut input: impl io::BufRead, question: &str) -> Result<bool, Failure> {
+pub(crate) fn is_confirmed_on(mut input: impl io::BufRead, question: &str) -> Result<bool, Failure> {
     let mut stderr = io::stderr().lock();
     write!(stderr, "{question} [y/N] ").and_then(|()| stderr.flush()).map_err(Failure::internal)?;
     let mut answer = String::new();

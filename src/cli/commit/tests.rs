@@ -6,7 +6,7 @@ use serin_base::ids::Weight;
 use serin_manifest::decision::version_fields;
 
 /// An agent in git, whose rollout is at its first step. Without a version, it has no candidate.
-pub fn agent(candidate: &str) -> AgentInGit {
+pub(crate) fn agent(candidate: &str) -> AgentInGit {
     let pause = json!({"pause": {}});
     let steps = json!([{"setWeight": 25}, pause, {"setWeight": 50}, pause, {"pause": {"duration": "10m"}}, pause]);
     let mut manifest = Object::from_value(json!({
@@ -56,7 +56,7 @@ pub fn agent(candidate: &str) -> AgentInGit {
 }
 
 /// An agent whose spec was edited from 1.0.0 to 1.1.0, which is rolled out.
-pub fn edited_agent() -> AgentInGit {
+pub(crate) fn edited_agent() -> AgentInGit {
     let mut agent = agent("");
     agent.manifest.set(&["metadata", "annotations", "serin.dev/on-edit"], "rollout");
     let proven = vec![agent.manifest.at("/spec").map(version_fields).unwrap()];
@@ -68,7 +68,7 @@ pub fn edited_agent() -> AgentInGit {
 }
 
 /// An agent whose rollout of 1.1.0 is at a step.
-pub fn agent_at(step: usize) -> AgentInGit {
+pub(crate) fn agent_at(step: usize) -> AgentInGit {
     let mut agent = agent("1.1.0");
     let rollout = agent.status.as_mut().unwrap().rollout.as_mut().unwrap();
     rollout.step = Some(step);
@@ -77,6 +77,6 @@ pub fn agent_at(step: usize) -> AgentInGit {
 }
 
 /// The effect of a command, or why it has none.
-pub fn effect(planned: Result<PlannedCommit, Failure>) -> String {
+pub(crate) fn effect(planned: Result<PlannedCommit, Failure>) -> String {
     planned.map_or_else(|failure| failure.text().to_owned(), |planned| planned.effect)
 }

@@ -10,11 +10,11 @@ use serin_manifest::decision::by_hand::ManualOutcome;
 /// The commit that has removed the last rejected version of a followed Deployment from git.
 #[derive(Clone, Debug)]
 pub struct FoundRevert {
-    pub commit: CommitSha,
+    pub(crate) commit: CommitSha,
     /// Whether a later commit has changed `revertPaths`, and so perhaps the version.
-    pub has_later_change: bool,
+    pub(crate) has_later_change: bool,
     /// Whether the status is older than the revert.
-    pub is_unrecorded: bool,
+    pub(crate) is_unrecorded: bool,
 }
 
 /// The revert by Serin or by a person, unless it has been reverted itself. Only its message tells

@@ -17,18 +17,18 @@ use serin_measure::conversation::AgentServer;
 use serin_measure::port_forward::ForwardedPort;
 
 /// Verbs and resources. A WebSocket needs `get`, and on newer API servers `create` too.
-pub const FORWARDING_RIGHTS: [(&str, &str); 3] =
+pub(crate) const FORWARDING_RIGHTS: [(&str, &str); 3] =
     [("list", "pods"), ("create", "pods/portforward"), ("get", "pods/portforward")];
 
 /// A running pod, and the port on which it serves.
-pub struct AppPod {
-    pub name: String,
-    pub server: AgentServer,
-    pub object: Arc<Object>,
+pub(crate) struct AppPod {
+    pub(crate) name: String,
+    pub(crate) server: AgentServer,
+    pub(crate) object: Arc<Object>,
 }
 
 impl AppPod {
-    pub fn new(cluster: &ApiServer, agent: &Object, pod: &Object, port: u64) -> Option<Self> {
+    pub(crate) fn new(cluster: &ApiServer, agent: &Object, pod: &Object, port: u64) -> Option<Self> {
         let port = u16::try_from(port).ok()?;
         // The app gets the same `Host` header as in a rollout.
         let address = SocketAddr::new(pod.text("/status/podIP")?.parse().ok()?, port);
@@ -39,7 +39,7 @@ impl AppPod {
     }
 
     /// A pod that serves the users of an `agent`, which has its Deployment in `spec.workload`.
-    pub async fn find(cluster: &ApiServer, agent: &Object) -> Result<Self, Failure> {
+    pub(crate) async fn find(cluster: &ApiServer, agent: &Object) -> Result<Self, Failure> {
         let pods = cluster.list(&Kind::POD, Some(agent.namespace())).await.map_err(cluster_failure)?;
         let service = cluster.get(&service_key_of(agent)).await.map_err(cluster_failure)?;
         let find = || {
@@ -78,7 +78,11 @@ fn live_port(service: &Object, workload: Workload<'_>, pod: &Object) -> Option<u
 }
 
 /// Fails with all the permissions that the user lacks among these verbs and core resources.
-pub async fn require_rights(cluster: &ApiServer, namespace: &str, needed: &[(&str, &str)]) -> Result<(), Failure> {
+pub(crate) async fn require_rights(
+    cluster: &ApiServer,
+    namespace: &str,
+    needed: &[(&str, &str)],
+) -> Result<(), Failure> {
     let mut missing = Vec::new();
     for (verb, resource) in needed {
         let right = AccessRight {

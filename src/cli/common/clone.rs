@@ -18,7 +18,7 @@ use serin_git::checkout::Checkout;
 
 /// How much of the history a command needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CloneDepth {
+pub(crate) enum CloneDepth {
     /// The last commit.
     Tip,
     /// All commits.
@@ -33,7 +33,7 @@ struct Upstream {
 
 /// What happened to a commit.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum PushOutcome {
+pub(crate) enum PushOutcome {
     /// It is on the branch that Serin follows.
     Pushed,
     /// The user pushes it.
@@ -43,11 +43,11 @@ pub enum PushOutcome {
 }
 
 /// The new contents of files.
-pub type FileContents = BTreeMap<TreePath, Vec<u8>>;
+pub(crate) type FileContents = BTreeMap<TreePath, Vec<u8>>;
 
 /// A commit that is not pushed yet.
-pub struct UnpushedCommit {
-    pub commit: CommitSha,
+pub(crate) struct UnpushedCommit {
+    pub(crate) commit: CommitSha,
     base: CommitSha,
     /// The files as they were before, which may have had uncommitted changes. `None`: a new file.
     before: BTreeMap<TreePath, Option<Vec<u8>>>,
@@ -55,7 +55,7 @@ pub struct UnpushedCommit {
     staged: String,
 }
 
-pub struct UserClone {
+pub(crate) struct UserClone {
     root: PathBuf,
     /// `None`: the user pushes the commit.
     upstream: Option<Upstream>,
@@ -64,7 +64,7 @@ pub struct UserClone {
 
 impl UserClone {
     /// The clone that contains `directory`. Without a branch, the user pushes the commit.
-    pub fn around(directory: &Path, branch: Option<BranchName>) -> Result<Self, Failure> {
+    pub(crate) fn around(directory: &Path, branch: Option<BranchName>) -> Result<Self, Failure> {
         let checkout = Checkout::find(directory).map_err(repository_failure)?;
         if !checkout.is_clone() || !checkout.has_working_tree() {
             return Err(usage("--repo is required outside of a clone"));
@@ -75,7 +75,12 @@ impl UserClone {
     }
 
     /// A new clone of `repository`, which is deleted afterwards.
-    pub fn temporary(repository: &str, here: &Path, branch: BranchName, depth: CloneDepth) -> Result<Self, Failure> {
+    pub(crate) fn temporary(
+        repository: &str,
+        here: &Path,
+        branch: BranchName,
+        depth: CloneDepth,
+    ) -> Result<Self, Failure> {
         let temporary = temporary_directory()?;
         let root = temporary.0.clone();
         let mut clone = user_git(here, &["clone", "--quiet", "--single-branch", "--origin", "origin"]);
@@ -88,7 +93,7 @@ impl UserClone {
     }
 
     /// A temporary clone without branches. The caller fetches those that it needs.
-    pub fn empty(repository: &str) -> Result<Self, Failure> {
+    pub(crate) fn empty(repository: &str) -> Result<Self, Failure> {
         let temporary = temporary_directory()?;
         let clone = Self { root: temporary.0.clone(), upstream: None, temporary: Some(temporary) };
         clone.read(&["init", "--quiet"])?;
@@ -97,48 +102,48 @@ impl UserClone {
     }
 
     /// Fetches the history that a shallow clone lacks. Returns whether it has got any.
-    pub fn deepen(&self) -> bool {
+    pub(crate) fn deepen(&self) -> bool {
         let fetch =
             |branch: &BranchName| self.read(&["fetch", "--quiet", "--unshallow", "--", self.remote(), branch.as_str()]);
         self.is_shallow() && self.config_branch().is_some_and(|branch| fetch(branch).is_ok())
     }
 
-    pub fn is_shallow(&self) -> bool {
+    pub(crate) fn is_shallow(&self) -> bool {
         self.read(&["rev-parse", "--is-shallow-repository"]).is_ok_and(|answer| answer == "true")
     }
 
-    pub fn root(&self) -> &Path {
+    pub(crate) fn root(&self) -> &Path {
         &self.root
     }
 
-    pub fn is_temporary(&self) -> bool {
+    pub(crate) fn is_temporary(&self) -> bool {
         self.temporary.is_some()
     }
 
     /// The branch that Serin follows. `None`: the user pushes the commit.
-    pub fn config_branch(&self) -> Option<&BranchName> {
+    pub(crate) fn config_branch(&self) -> Option<&BranchName> {
         self.upstream.as_ref().map(|upstream| &upstream.branch)
     }
 
-    pub fn remote(&self) -> &str {
+    pub(crate) fn remote(&self) -> &str {
         self.upstream.as_ref().map_or("origin", |upstream| &upstream.remote)
     }
 
     /// The address of the remote repository. Empty if there is none.
-    pub fn address(&self) -> String {
+    pub(crate) fn address(&self) -> String {
         self.read(&["remote", "get-url", self.remote()]).unwrap_or_default()
     }
 
-    pub fn git(&self, arguments: &[&str]) -> Command {
+    pub(crate) fn git(&self, arguments: &[&str]) -> Command {
         user_git(&self.root, arguments)
     }
 
-    pub fn read(&self, arguments: &[&str]) -> Result<String, Failure> {
+    pub(crate) fn read(&self, arguments: &[&str]) -> Result<String, Failure> {
         read_git(&mut self.git(arguments)).map_err(not_ready)
     }
 
     /// The branch that gets the commit.
-    pub fn branch(&self) -> Result<String, Failure> {
+    pub(crate) fn branch(&self) -> Result<String, Failure> {
         read_git(&mut self.git(&["symbolic-ref", "--short", "HEAD"])).map_err(|_| {
             let branch = self.upstream.as_ref().map_or("BRANCH", |upstream| upstream.branch.as_str());
             not_ready("no branch is checked out (detached HEAD)".to_owned()).hint(&format!("run git switch {branch}"))
@@ -147,7 +152,7 @@ impl UserClone {
 
     /// The commit to build on: the newest one that Serin can see, or the one that is checked out if
     /// the user pushes. Fails if the clone is not ready for a commit.
-    pub fn tip(&self) -> Result<CommitSha, Failure> {
+    pub(crate) fn tip(&self) -> Result<CommitSha, Failure> {
         let checked_out = self.branch()?;
         if self.read(&["rev-parse", "--quiet", "--verify", "MERGE_HEAD"]).is_ok() {
             return Err(not_ready("a merge is in progress".to_owned()).hint("commit it, or run git merge --abort"));
@@ -183,31 +188,31 @@ impl UserClone {
     }
 
     /// A file at a commit or branch. `None`: file not found.
-    pub fn file_at(&self, revision: &str, path: &str) -> Option<String> {
+    pub(crate) fn file_at(&self, revision: &str, path: &str) -> Option<String> {
         self.read(&["cat-file", "blob", &format!("{revision}:{path}")]).ok()
     }
 
     /// The last commit up to `tip` that has changed a file. `None`: the clone does not have it.
-    pub fn last_change(&self, tip: &CommitSha, path: &TreePath) -> Option<String> {
+    pub(crate) fn last_change(&self, tip: &CommitSha, path: &TreePath) -> Option<String> {
         let shown = self.read(&["log", "-1", "--format=%h (%s)", tip.as_str(), "--", &literal(path)]);
         shown.ok().filter(|commit| !commit.is_empty() && !self.is_temporary())
     }
 
     /// The short hash of a commit, with its subject if the clone has it.
-    pub fn describe(&self, commit: &CommitSha) -> String {
+    pub(crate) fn describe(&self, commit: &CommitSha) -> String {
         let shown = self.read(&["log", "-1", "--format=%h (%s)", "--end-of-options", commit.as_str(), "--"]);
         without_controls(shown.as_deref().unwrap_or(commit.short()))
     }
 
     /// Whether a commit has the signature of an ssh key.
-    pub fn is_signed(&self, commit: &CommitSha) -> bool {
+    pub(crate) fn is_signed(&self, commit: &CommitSha) -> bool {
         let commit = self.read(&["cat-file", "commit", commit.as_str()]).unwrap_or_default();
         let header = commit.split("\n\n").next().unwrap_or_default();
         header.contains("\ngpgsig -----BEGIN SSH SIGNATURE-----")
     }
 
     /// Whether `path` has changed after the commit `since`. `false` if the clone lacks that commit.
-    pub fn has_changed(&self, path: &TreePath, since: &CommitSha, tip: &CommitSha) -> bool {
+    pub(crate) fn has_changed(&self, path: &TreePath, since: &CommitSha, tip: &CommitSha) -> bool {
         let range = format!("{}..{}", since.as_str(), tip.as_str());
         let commits = self.read(&["rev-list", "-1", &range, "--", &literal(path)]);
         // `is_same` alone would report a missing commit as a change. The list alone would count
@@ -216,11 +221,11 @@ impl UserClone {
     }
 
     /// Whether a file is the same in two commits.
-    pub fn is_same(&self, path: &TreePath, a: &CommitSha, b: &CommitSha) -> bool {
+    pub(crate) fn is_same(&self, path: &TreePath, a: &CommitSha, b: &CommitSha) -> bool {
         self.read(&["diff", "--quiet", a.as_str(), b.as_str(), "--", &literal(path)]).is_ok()
     }
 
-    pub fn check_unchanged(&self, path: &TreePath) -> Result<(), Failure> {
+    pub(crate) fn check_unchanged(&self, path: &TreePath) -> Result<(), Failure> {
         let changes = self.read(&["status", "--porcelain", "--", &literal(path)])?;
         if changes.is_empty() {
             return Ok(());
@@ -230,7 +235,7 @@ impl UserClone {
 
     /// Commits files on top of `base`, the commit of [`Self::tip`], and nothing else. `contents`
     /// returns their new contents when `base` is checked out.
-    pub fn commit(
+    pub(crate) fn commit(
         &self,
         base: &CommitSha,
         contents: impl Fn() -> Result<FileContents, Failure>,
@@ -291,7 +296,7 @@ impl UserClone {
 
     /// A file that the commit has although it was not planned. A hook may add all files that the
     /// user has changed.
-    pub fn added_file(&self, new: &UnpushedCommit) -> Result<Option<String>, Failure> {
+    pub(crate) fn added_file(&self, new: &UnpushedCommit) -> Result<Option<String>, Failure> {
         let changed = self.read(&["diff", "--name-only", "-z", new.base.as_str(), new.commit.as_str()])?;
         let is_planned = |path: &str| new.before.contains_key(&TreePath::new(path));
         Ok(changed.split_terminator('\0').find(|path| !is_planned(path)).map(str::to_owned))
@@ -299,7 +304,7 @@ impl UserClone {
 
     /// Undoes a commit. Its files are as they were before. Fails if the user has changed the clone
     /// in the meantime.
-    pub fn undo(&self, new: &UnpushedCommit) -> Result<(), Failure> {
+    pub(crate) fn undo(&self, new: &UnpushedCommit) -> Result<(), Failure> {
         let UnpushedCommit { commit, base, before, .. } = new;
         let mut changes = self.git(&["diff", "--quiet", commit.as_str(), "--"]);
         // Git refuses the update if another commit is checked out now.
@@ -350,7 +355,7 @@ impl UserClone {
     }
 
     /// Pushes a commit to the branch of a pull request, and undoes it here.
-    pub fn push_for_review(&self, new: &UnpushedCommit, branch: &BranchName) -> Result<(), Failure> {
+    pub(crate) fn push_for_review(&self, new: &UnpushedCommit, branch: &BranchName) -> Result<(), Failure> {
         let refs = format!("+{}:refs/heads/{branch}", new.commit);
         let pushed = run_git(&mut self.git(&["push", "--quiet", self.remote(), &refs]));
         self.undo(new)?;
@@ -358,7 +363,7 @@ impl UserClone {
     }
 
     /// Pushes a commit, or undoes it.
-    pub fn push(&self, new: &UnpushedCommit) -> Result<PushOutcome, Failure> {
+    pub(crate) fn push(&self, new: &UnpushedCommit) -> Result<PushOutcome, Failure> {
         let Some(upstream) = &self.upstream else { return Ok(PushOutcome::NotPushed) };
         let refs = format!("{}:refs/heads/{}", new.commit, upstream.branch);
         let Err(why) = run_git(&mut self.git(&["push", "--quiet", &upstream.remote, &refs])) else {
@@ -384,7 +389,7 @@ impl UserClone {
 }
 
 /// A path as an argument of git: the name of a file may contain `*`.
-pub fn literal(path: &TreePath) -> String {
+pub(crate) fn literal(path: &TreePath) -> String {
     format!(":(literal){path}")
 }
 
@@ -399,7 +404,7 @@ fn temporary_directory() -> Result<TemporaryDirectory, Failure> {
 }
 
 /// The clone is in a state in which nothing can be committed.
-pub fn not_ready(why: String) -> Failure {
+pub(crate) fn not_ready(why: String) -> Failure {
     Failure::message(ExitStatus::Findings, why)
 }
 

@@ -14,10 +14,10 @@ use serin_git::RepositoryError;
 use serin_git::mirror::Mirror;
 
 /// How long a person waits for the cluster.
-pub const CLUSTER_TIMEOUT: Duration = Duration::from_secs(20);
+pub(crate) const CLUSTER_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The connection that the flags name.
-pub fn connection(given: &GivenSettings, environment: &Environment) -> Connection {
+pub(crate) fn connection(given: &GivenSettings, environment: &Environment) -> Connection {
     match (given.text("kubernetes.kubeconfig"), given.text("kubernetes.context")) {
         (None, None) => Connection::Infer,
         (path, context) => Connection::Kubeconfig {
@@ -28,7 +28,7 @@ pub fn connection(given: &GivenSettings, environment: &Environment) -> Connectio
 }
 
 /// The connection that the settings name.
-pub fn connection_of(access: &ClusterAccess) -> Result<Connection, Failure> {
+pub(crate) fn connection_of(access: &ClusterAccess) -> Result<Connection, Failure> {
     match access {
         ClusterAccess::Simulated => {
             let message = "the settings use the simulated cluster, which exists only inside `serin run`";
@@ -41,21 +41,21 @@ pub fn connection_of(access: &ClusterAccess) -> Result<Connection, Failure> {
 }
 
 /// Connects to the cluster, without watches.
-pub async fn connect(connection: &Connection) -> Result<ApiServer, Failure> {
+pub(crate) async fn connect(connection: &Connection) -> Result<ApiServer, Failure> {
     ApiServer::connect(connection, ApiServerOptions::watching(Vec::new())).await.map_err(Failure::unavailable)
 }
 
 /// Runs requests to the cluster with [`CLUSTER_TIMEOUT`].
-pub async fn with_cluster_timeout<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+pub(crate) async fn with_cluster_timeout<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
     tokio::time::timeout(CLUSTER_TIMEOUT, work).await.unwrap_or_else(|_| Err(cluster_timed_out()))
 }
 
-pub fn cluster_timed_out() -> Failure {
+pub(crate) fn cluster_timed_out() -> Failure {
     let message = format!("the cluster did not respond within {}s", CLUSTER_TIMEOUT.as_secs());
     Failure::message(ExitStatus::Unavailable, message)
 }
 
-pub fn cluster_failure(error: ClusterError) -> Failure {
+pub(crate) fn cluster_failure(error: ClusterError) -> Failure {
     match error {
         ClusterError::NotServed { .. } => {
             not_found(Chain(&error).to_string()).hint("run `serin crds | kubectl apply -f -`")
@@ -64,7 +64,7 @@ pub fn cluster_failure(error: ClusterError) -> Failure {
     }
 }
 
-pub fn repository_failure(error: RepositoryError) -> Failure {
+pub(crate) fn repository_failure(error: RepositoryError) -> Failure {
     match error {
         RepositoryError::NotFound { .. } | RepositoryError::Empty { .. } => Failure::new(ExitStatus::NotFound, error),
         error => Failure::unavailable(error),
@@ -72,14 +72,14 @@ pub fn repository_failure(error: RepositoryError) -> Failure {
 }
 
 /// A mirror of a remote repository for one command.
-pub struct CommandMirror {
-    pub mirror: Arc<Mirror>,
+pub(crate) struct CommandMirror {
+    pub(crate) mirror: Arc<Mirror>,
     _temporary: Option<TemporaryDirectory>,
 }
 
 /// Opens the mirror that commands share. If its directory is locked or read-only, the mirror is in
 /// a temporary one.
-pub fn command_mirror(source: &SourceSettings, settings: &Settings) -> Result<CommandMirror, RepositoryError> {
+pub(crate) fn command_mirror(source: &SourceSettings, settings: &Settings) -> Result<CommandMirror, RepositoryError> {
     let open = |dir: &Path| {
         let mirror = Mirror::open(source.mirror(dir, "commands", settings.git_limits))?;
         Ok(Arc::new(mirror.with_issuer(source.issuer()).with_status_key(source.status_signing_key.clone())))
@@ -96,7 +96,7 @@ pub fn command_mirror(source: &SourceSettings, settings: &Settings) -> Result<Co
 }
 
 /// A directory that is deleted when the value is dropped.
-pub struct TemporaryDirectory(pub PathBuf);
+pub(crate) struct TemporaryDirectory(pub(crate) PathBuf);
 
 impl Drop for TemporaryDirectory {
     fn drop(&mut self) {

@@ -17,9 +17,9 @@ use serin_manifest::workload::prompt::prompt_in_file;
 use serin_measure::Credentials;
 use serin_measure::conversation::MAX_PROMPT_BYTES;
 
-pub const JUDGE_KEY: &str = "SERIN_JUDGE_API_KEY";
+pub(crate) const JUDGE_KEY: &str = "SERIN_JUDGE_API_KEY";
 
-pub const CREDENTIALS_HINT: &str = "set SERIN_AGENT_USERNAME and SERIN_AGENT_PASSWORD, or SERIN_AGENT_TOKEN";
+pub(crate) const CREDENTIALS_HINT: &str = "set SERIN_AGENT_USERNAME and SERIN_AGENT_PASSWORD, or SERIN_AGENT_TOKEN";
 
 /// A settings file can be much larger than the prompt in it.
 const MAX_PROMPT_FILE_BYTES: usize = 16 * 1024 * 1024;
@@ -37,10 +37,10 @@ const AGENT_VARIABLES: [(&str, &str); 8] = [
 ];
 
 /// The agent's credentials in the environment, as a Secret would have them.
-pub struct CredentialVariables(Object);
+pub(crate) struct CredentialVariables(Object);
 
 impl CredentialVariables {
-    pub fn read(variable: impl Fn(&str) -> Option<String>) -> Self {
+    pub(crate) fn read(variable: impl Fn(&str) -> Option<String>) -> Self {
         let mut object = Object::bare(&ObjectKey::new(Kind::SECRET, "", ""));
         for (key, name) in AGENT_VARIABLES {
             if let Some(value) = secret(variable(name)) {
@@ -50,23 +50,27 @@ impl CredentialVariables {
         Self(object)
     }
 
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.0.at("/data").is_none()
     }
 
-    pub fn credentials(&self) -> Result<Credentials, Failure> {
+    pub(crate) fn credentials(&self) -> Result<Credentials, Failure> {
         Credentials::of_agent(&self.0).map_err(|why| invalid("the variables SERIN_AGENT_*", &why))
     }
 
     /// The flags of `kubectl create secret` that copy the variables, without showing their values.
-    pub fn kubectl_flags(&self) -> String {
+    pub(crate) fn kubectl_flags(&self) -> String {
         let set = AGENT_VARIABLES.iter().filter(|(key, _)| self.0.at(&format!("/data/{key}")).is_some());
         Vec::from_iter(set.map(|(key, name)| format!("--from-literal={key}=\"${name}\""))).join(" ")
     }
 }
 
 /// The judge of a `provider`, with the overrides of `--judge-url` and `--judge-model`.
-pub fn judge_model(provider: Option<&Object>, base: Option<&str>, model: Option<&str>) -> Result<JudgeModel, Failure> {
+pub(crate) fn judge_model(
+    provider: Option<&Object>,
+    base: Option<&str>,
+    model: Option<&str>,
+) -> Result<JudgeModel, Failure> {
     let url = |api: JudgeApi, base: &str| api.url(base).map_err(|why| invalid("--judge-url", &why));
     let mut judge = match (provider, base, model) {
         (Some(provider), ..) => JudgeModel::read(provider).map_err(usage)?,
@@ -93,24 +97,24 @@ pub fn judge_model(provider: Option<&Object>, base: Option<&str>, model: Option<
     Ok(JudgeModel { model: model.map_or(judge.model, str::to_owned), ..judge })
 }
 
-pub fn invalid(flag: &str, why: &str) -> Failure {
+pub(crate) fn invalid(flag: &str, why: &str) -> Failure {
     usage(format!("{flag}: {why}"))
 }
 
 /// The value of a variable, unless it is blank.
-pub fn secret(value: Option<String>) -> Option<String> {
+pub(crate) fn secret(value: Option<String>) -> Option<String> {
     value.map(|value| value.trim().to_owned()).filter(|value| !value.is_empty())
 }
 
 /// Reads at most one byte more than the `limit`, because a device or a pipe may never end.
-pub fn read_limited(reader: impl Read, limit: usize) -> io::Result<Vec<u8>> {
+pub(crate) fn read_limited(reader: impl Read, limit: usize) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     reader.take(limit as u64 + 1).read_to_end(&mut bytes)?;
     Ok(bytes)
 }
 
 /// Reads the file of `--prompt`.
-pub fn read_prompt(file: &Path) -> Result<String, Failure> {
+pub(crate) fn read_prompt(file: &Path) -> Result<String, Failure> {
     let name = file.to_string_lossy();
     let bytes = File::open(file).and_then(|file| read_limited(file, MAX_PROMPT_FILE_BYTES));
     if bytes.as_ref().is_ok_and(|bytes| bytes.len() > MAX_PROMPT_FILE_BYTES) {

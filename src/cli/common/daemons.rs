@@ -25,7 +25,7 @@ use serin_report::{SourceStatus, SourcesStatus, missing_agents, problem_of};
 
 /// What is known of each Serin in the cluster. Usually there is one.
 #[derive(Clone, Debug, Default)]
-pub struct SerinStates {
+pub(crate) struct SerinStates {
     found: Vec<SerinState>,
     /// The namespaces that Serin watches, if the user may not read all. Empty: all.
     namespaces: Vec<String>,
@@ -50,7 +50,7 @@ struct SerinState {
 
 impl SerinStates {
     /// Reads the states in all namespaces, or else in those where the user most likely has rights.
-    pub async fn read(server: &ApiServer, selection: &Selection) -> Self {
+    pub(crate) async fn read(server: &ApiServer, selection: &Selection) -> Self {
         let kind = Kind::CONFIG_MAP;
         let list = |namespace| server.list_labelled(&kind, namespace, SOURCES_LABEL);
         let (configs, limited_by) = match list(None).await {
@@ -84,12 +84,12 @@ impl SerinStates {
 
     /// What the ConfigMap and the Lease of one Serin say.
     #[cfg(test)]
-    pub fn of(config: &Object, lease: &Object, now: Timestamp) -> Self {
+    pub(crate) fn of(config: &Object, lease: &Object, now: Timestamp) -> Self {
         Self { found: SerinState::new(config, Some(lease), now).into_iter().collect(), ..Self::default() }
     }
 
     /// The namespaces to show by default.
-    pub fn namespaces(&self) -> Namespaces {
+    pub(crate) fn namespaces(&self) -> Namespaces {
         match &self.namespaces[..] {
             [] => Namespaces::Any,
             some => Namespaces::Only(some.to_vec()),
@@ -102,26 +102,26 @@ impl SerinStates {
     }
 
     /// The source that an agent in the cluster comes from.
-    pub fn source_of(&self, agent: &Object) -> Option<&SourceStatus> {
+    pub(crate) fn source_of(&self, agent: &Object) -> Option<&SourceStatus> {
         let name = agent.label(SOURCE_LABEL)?;
         let states = self.found.iter().filter(|state| state.sources.watches(agent.namespace()));
         states.flat_map(|state| &state.sources.sources).find(|source| source.name.as_str() == name)
     }
 
     /// The namespace of a running Serin that applies this source to one of the `objects`.
-    pub fn namespace_applying(&self, source: &SourceName, objects: &[ObjectKey]) -> Option<&str> {
+    pub(crate) fn namespace_applying(&self, source: &SourceName, objects: &[ObjectKey]) -> Option<&str> {
         let running = self.found.iter().filter(|it| it.stopped_at.is_none() && !it.has_resigned);
         let mut watching = running.filter(|it| objects.iter().any(|key| it.sources.watches(&key.namespace)));
         watching.find(|it| it.sources.sources.iter().any(|it| it.name == *source)).map(|it| it.namespace.as_str())
     }
 
     /// The sources of all of them.
-    pub fn sources(&self) -> impl Iterator<Item = &SourceStatus> {
+    pub(crate) fn sources(&self) -> impl Iterator<Item = &SourceStatus> {
         self.found.iter().flat_map(|state| &state.sources.sources)
     }
 
     /// The records of the sources that follow a repository.
-    pub fn records_of(&self, repository: &str) -> Vec<SourceRecord> {
+    pub(crate) fn records_of(&self, repository: &str) -> Vec<SourceRecord> {
         let sources =
             self.found.iter().flat_map(|state| state.sources.sources.iter().map(move |source| (state, source)));
         let mut matching: Vec<_> =
@@ -134,17 +134,17 @@ impl SerinStates {
     }
 
     /// The agents in git that are not in the cluster.
-    pub fn missing_agents(&self, live: &[AgentKey]) -> Vec<AgentStatus> {
+    pub(crate) fn missing_agents(&self, live: &[AgentKey]) -> Vec<AgentStatus> {
         missing_agents(self.sources(), |agent| live.contains(agent))
     }
 
     /// Why Serin cannot apply or reconcile an agent.
-    pub fn problem_of(&self, agent: &AgentKey) -> Option<&str> {
+    pub(crate) fn problem_of(&self, agent: &AgentKey) -> Option<&str> {
         problem_of(self.sources(), agent)
     }
 
     /// What is wrong apart from the agents.
-    pub fn warnings(&self, selection: &Selection) -> Vec<String> {
+    pub(crate) fn warnings(&self, selection: &Selection) -> Vec<String> {
         let mut warnings: Vec<String> = self.selected(selection).flat_map(SerinState::warnings).collect();
         if let Some(error) = &self.error {
             warnings.push(format!("cannot check whether Serin is running: {}", Chain(error)));

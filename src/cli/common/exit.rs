@@ -28,7 +28,7 @@ pub enum ExitStatus {
 }
 
 /// The exit codes in the help.
-pub const HELP: &str = "\
+pub(crate) const HELP: &str = "\
 Exit codes: 0 success, 1 findings, differences, failed checks or tests, or no commit,
 2 invalid flags or settings, 3 not found, 4 cluster or git server unavailable, 70 internal error";
 
@@ -47,38 +47,38 @@ pub struct Failure {
 
 impl Failure {
     /// An error in the flags, variables or settings file.
-    pub fn usage(error: impl Error + 'static) -> Self {
+    pub(crate) fn usage(error: impl Error + 'static) -> Self {
         Self::new(ExitStatus::Usage, error)
     }
 
     /// An error of the cluster or of the git server.
-    pub fn unavailable(error: impl Error + 'static) -> Self {
+    pub(crate) fn unavailable(error: impl Error + 'static) -> Self {
         Self::new(ExitStatus::Unavailable, error)
     }
 
     /// An error that should not happen.
-    pub fn internal(error: impl Error + 'static) -> Self {
+    pub(crate) fn internal(error: impl Error + 'static) -> Self {
         Self::new(ExitStatus::Internal, error)
     }
 
     /// An error with all its causes.
-    pub fn new(status: ExitStatus, error: impl Error + 'static) -> Self {
+    pub(crate) fn new(status: ExitStatus, error: impl Error + 'static) -> Self {
         Self { status, message: Chain(&error).to_string() }
     }
 
     /// An error with this message.
-    pub fn message(status: ExitStatus, message: impl Into<String>) -> Self {
+    pub(crate) fn message(status: ExitStatus, message: impl Into<String>) -> Self {
         Self { status, message: message.into() }
     }
 
     /// The same error, with a hint on a line of its own.
     #[must_use]
-    pub fn hint(self, hint: &str) -> Self {
+    pub(crate) fn hint(self, hint: &str) -> Self {
         Self { message: format!("{}\n  hint: {hint}", self.message), ..self }
     }
 
     /// The exit code.
-    pub fn status(&self) -> ExitStatus {
+    pub(crate) fn status(&self) -> ExitStatus {
         self.status
     }
 
@@ -88,10 +88,10 @@ impl Failure {
     }
 }
 
-pub fn usage(message: impl Into<String>) -> Failure {
+pub(crate) fn usage(message: impl Into<String>) -> Failure {
     Failure::message(ExitStatus::Usage, message)
 }
 
-pub fn not_found(message: impl Into<String>) -> Failure {
+pub(crate) fn not_found(message: impl Into<String>) -> Failure {
     Failure::message(ExitStatus::NotFound, message)
 }

@@ -7,7 +7,7 @@ use serin_api::workload::RolloutMode;
 use serin_base::object::{Kind, Object, ObjectKey};
 
 /// `None` also if `find` lacks a template.
-pub fn gaps_of(agent: &Object, find: impl Fn(&ObjectKey) -> Option<Object>) -> Option<String> {
+pub(crate) fn gaps_of(agent: &Object, find: impl Fn(&ObjectKey) -> Option<Object>) -> Option<String> {
     let mut metrics = Vec::new();
     for (_, step) in AgentRuntime::read(agent).ok()?.rollout?.analyses() {
         let template = find(&ObjectKey::new(Kind::ROLLOUT_ANALYSIS, agent.namespace(), &step.template))?;

@@ -14,16 +14,16 @@ use serin_manifest::{Desired, Namespaces};
 
 /// What was read from a cluster.
 #[derive(Default)]
-pub struct LiveObjects {
-    pub objects: Vec<Arc<Object>>,
+pub(crate) struct LiveObjects {
+    pub(crate) objects: Vec<Arc<Object>>,
     /// What the user may not read.
-    pub notes: Vec<String>,
+    pub(crate) notes: Vec<String>,
 }
 
 impl LiveObjects {
     /// Reads the objects of all kinds that a sync compares, and of the `other` kinds, in the
     /// namespaces of a source.
-    pub async fn read(
+    pub(crate) async fn read(
         cluster: &dyn ClusterReader,
         loaded: &LoadedCommit,
         namespaces: &Namespaces,
@@ -57,7 +57,7 @@ impl LiveObjects {
     }
 
     /// The source that owns the objects with a manifest, if there is only one.
-    pub fn owner(&self, desired: &Desired) -> Option<&str> {
+    pub(crate) fn owner(&self, desired: &Desired) -> Option<&str> {
         let has_manifest = |object: &&Arc<Object>| {
             let key = object.key();
             desired.objects.contains_key(&key) || desired.invalid.contains(&key)

@@ -8,14 +8,14 @@ use serin_controller::settings::SourceOptions;
 use serin_git::{Repository, RepositoryError};
 
 /// The manifests of one commit, and the source that can read their files and their history.
-pub struct LoadedSource {
-    pub source: Source,
-    pub loaded: Arc<LoadedCommit>,
+pub(crate) struct LoadedSource {
+    pub(crate) source: Source,
+    pub(crate) loaded: Arc<LoadedCommit>,
 }
 
 impl LoadedSource {
     /// Loads a commit that the repository has.
-    pub async fn at(
+    pub(crate) async fn at(
         repository: Arc<dyn Repository>,
         commit: &CommitSha,
         options: SourceOptions,
@@ -24,13 +24,16 @@ impl LoadedSource {
     }
 
     /// Fetches and loads the newest commit, or the working tree of a checkout.
-    pub async fn fetch(repository: Arc<dyn Repository>, options: SourceOptions) -> Result<Self, RepositoryError> {
+    pub(crate) async fn fetch(
+        repository: Arc<dyn Repository>,
+        options: SourceOptions,
+    ) -> Result<Self, RepositoryError> {
         let commit = repository.fetch().await?;
         Self::at(repository, &commit, options).await
     }
 
     /// Like [`Self::fetch`], but parses only the files that differ from those of `known`.
-    pub async fn fetch_reusing(
+    pub(crate) async fn fetch_reusing(
         repository: Arc<dyn Repository>,
         options: SourceOptions,
         known: &Source,
@@ -47,7 +50,7 @@ impl LoadedSource {
     }
 
     /// Finds out which objects the unreadable files may have, so that the others can be pruned.
-    pub async fn read_history(&mut self) -> Result<(), RepositoryError> {
+    pub(crate) async fn read_history(&mut self) -> Result<(), RepositoryError> {
         if self.source.read_history().await?
             && let Some(loaded) = self.source.loaded()
         {

@@ -9,12 +9,12 @@ use serin_git::working_tree::{WorkingTree, WorkingTreeFiles};
 use serin_manifest::is_manifest;
 
 /// The manifests at or below a path, with their names.
-pub fn manifests_below(path: &Path) -> Result<BTreeMap<TreePath, PathBuf>, Failure> {
+pub(crate) fn manifests_below(path: &Path) -> Result<BTreeMap<TreePath, PathBuf>, Failure> {
     listed_by(path, |tree| tree)
 }
 
 /// The same, without the directories that cannot be read or have just been deleted.
-pub fn readable_manifests_below(path: &Path) -> Result<BTreeMap<TreePath, PathBuf>, Failure> {
+pub(crate) fn readable_manifests_below(path: &Path) -> Result<BTreeMap<TreePath, PathBuf>, Failure> {
     listed_by(path, WorkingTree::skipping_unreadable)
 }
 

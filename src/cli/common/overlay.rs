@@ -19,7 +19,7 @@ use serin_revert::render::{StaleReference, WriteFailure};
 const MAX_TRIED: usize = 20;
 
 /// Loads the working tree or a commit of a clone, as the daemon does.
-pub fn load_checkout(checkout: Checkout, options: &SourceOptions) -> Result<Arc<LoadedCommit>, Failure> {
+pub(crate) fn load_checkout(checkout: Checkout, options: &SourceOptions) -> Result<Arc<LoadedCommit>, Failure> {
     let fetch = LoadedSource::fetch(Arc::new(checkout), options.clone());
     let fetched = fetch.now_or_never().expect("a clone answers at once").map_err(repository_failure)?;
     Ok(fetched.loaded)
@@ -28,7 +28,11 @@ pub fn load_checkout(checkout: Checkout, options: &SourceOptions) -> Result<Arc<
 /// Adds warnings about overlay entries that have no effect, and about those `agents` whose
 /// decisions cannot be written to it. These warnings replace the diagnostics in `found` about the
 /// same references.
-pub fn check_overlay(loaded: &LoadedCommit, agents: impl Iterator<Item = ObjectKey>, found: &mut Vec<Diagnostic>) {
+pub(crate) fn check_overlay(
+    loaded: &LoadedCommit,
+    agents: impl Iterator<Item = ObjectKey>,
+    found: &mut Vec<Diagnostic>,
+) {
     let Some(overlay) = &loaded.overlay else { return };
     for StaleReference { file, reference, hint } in overlay.build.stale_references() {
         let Some((key, _)) = loaded.desired.objects.iter().find(|(_, manifest)| manifest.file == file) else {
@@ -56,7 +60,7 @@ pub fn check_overlay(loaded: &LoadedCommit, agents: impl Iterator<Item = ObjectK
 }
 
 /// The failure of a command whose edit cannot be written.
-pub fn write_failure(failure: &WriteFailure) -> Failure {
+pub(crate) fn write_failure(failure: &WriteFailure) -> Failure {
     let status = match failure {
         WriteFailure::Blocked(_) => ExitStatus::Findings,
         WriteFailure::Machine(_) => ExitStatus::Unavailable,
@@ -65,13 +69,13 @@ pub fn write_failure(failure: &WriteFailure) -> Failure {
 }
 
 /// Adds a hint to the failure of a command that has read an overlay as plain files.
-pub fn with_build_hint(failure: Failure, directory: &Path, options: &SourceOptions) -> Failure {
+pub(crate) fn with_build_hint(failure: Failure, directory: &Path, options: &SourceOptions) -> Failure {
     let is_overlay = options.rules.build.is_none() && directory.join("kustomization.yaml").is_file();
     if is_overlay { failure.hint("if Serin builds this directory, add --build kustomize") } else { failure }
 }
 
 /// The notes that Serin will remove patches, so that agents change although the build does not.
-pub fn revealing_notes(loaded: &LoadedCommit) -> Vec<String> {
+pub(crate) fn revealing_notes(loaded: &LoadedCommit) -> Vec<String> {
     let Some(overlay) = &loaded.overlay else { return Vec::new() };
     let agents = loaded.desired.objects.iter().filter_map(|(key, manifest)| Some((key.as_agent()?, &manifest.file)));
     let hidden = agents.filter(|(_, file)| overlay.has_patches(file)).take(MAX_TRIED);

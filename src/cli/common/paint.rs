@@ -4,19 +4,19 @@ use std::io::{self, IsTerminal};
 
 /// Whether output has colours.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Paint {
+pub(crate) enum Paint {
     Colors,
     Plain,
 }
 
 impl Paint {
     /// Colours if stdout is a terminal.
-    pub fn for_stdout() -> Self {
+    pub(crate) fn for_stdout() -> Self {
         Self::for_stream(&io::stdout())
     }
 
     /// Colours if stderr is a terminal.
-    pub fn for_stderr() -> Self {
+    pub(crate) fn for_stderr() -> Self {
         Self::for_stream(&io::stderr())
     }
 
@@ -34,32 +34,32 @@ impl Paint {
         }
     }
 
-    pub fn bold(self, text: &str) -> String {
+    pub(crate) fn bold(self, text: &str) -> String {
         self.wrap("1", text)
     }
 
-    pub fn dim(self, text: &str) -> String {
+    pub(crate) fn dim(self, text: &str) -> String {
         self.wrap("2", text)
     }
 
-    pub fn red(self, text: &str) -> String {
+    pub(crate) fn red(self, text: &str) -> String {
         self.wrap("31", text)
     }
 
-    pub fn green(self, text: &str) -> String {
+    pub(crate) fn green(self, text: &str) -> String {
         self.wrap("32", text)
     }
 
-    pub fn yellow(self, text: &str) -> String {
+    pub(crate) fn yellow(self, text: &str) -> String {
         self.wrap("33", text)
     }
 
-    pub fn blue(self, text: &str) -> String {
+    pub(crate) fn blue(self, text: &str) -> String {
         self.wrap("34", text)
     }
 
     /// A line of a unified diff, coloured as git does.
-    pub fn diff_line(self, line: &str) -> String {
+    pub(crate) fn diff_line(self, line: &str) -> String {
         match line.as_bytes() {
             [b'+', b'+', b'+', ..] | [b'-', b'-', b'-', ..] => self.bold(line),
             [b'+', ..] => self.green(line),

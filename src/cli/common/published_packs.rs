@@ -15,22 +15,22 @@ use serin_manifest::checks::references::changed_in_use;
 use serin_manifest::{Desired, Diagnostic};
 
 /// The versions that agents use at a commit.
-pub struct PublishedPacks {
+pub(crate) struct PublishedPacks {
     source: Source,
     tip: Arc<LoadedCommit>,
     in_use: PacksInUse,
 }
 
 /// A PromptPack, or the ConfigMap with its content, that has changed although agents use it.
-pub struct ChangedPack {
-    pub key: ObjectKey,
-    pub version: PackInUse,
+pub(crate) struct ChangedPack {
+    pub(crate) key: ObjectKey,
+    pub(crate) version: PackInUse,
     /// The object as the agents use it.
-    pub published: Arc<Object>,
+    pub(crate) published: Arc<Object>,
 }
 
 impl PublishedPacks {
-    pub async fn read(
+    pub(crate) async fn read(
         repository: Arc<dyn Repository>,
         commit: &CommitSha,
         options: SourceOptions,
@@ -40,12 +40,12 @@ impl PublishedPacks {
     }
 
     /// The versions that agents use at `tip`. `source` loads earlier commits.
-    pub fn new(source: Source, tip: Arc<LoadedCommit>) -> Self {
+    pub(crate) fn new(source: Source, tip: Arc<LoadedCommit>) -> Self {
         Self { in_use: in_use(&tip.desired), source, tip }
     }
 
     /// The errors for the versions that `now` changes, without their positions.
-    pub async fn errors(&self, now: &Desired) -> Result<Vec<Diagnostic>, RepositoryError> {
+    pub(crate) async fn errors(&self, now: &Desired) -> Result<Vec<Diagnostic>, RepositoryError> {
         let command = self.source.options.publish_command();
         let error = |ChangedPack { key, version, .. }: ChangedPack| {
             changed_in_use(&key, &now.objects[&key], &version.title(), command.as_deref())
@@ -61,7 +61,7 @@ impl PublishedPacks {
     }
 
     /// The versions that `now` changes and the commit does not.
-    pub async fn changed_since(&self, now: &Desired) -> Result<Vec<ChangedPack>, RepositoryError> {
+    pub(crate) async fn changed_since(&self, now: &Desired) -> Result<Vec<ChangedPack>, RepositoryError> {
         let mut changed = Vec::new();
         for (key, version) in self.in_use.iter() {
             let (Some(tip), Some(now)) = (object(&self.tip.desired, key), object(now, key)) else { continue };
@@ -78,7 +78,7 @@ impl PublishedPacks {
     }
 
     /// The versions that earlier commits have changed.
-    pub async fn changed_before(&self) -> Result<Vec<ChangedPack>, RepositoryError> {
+    pub(crate) async fn changed_before(&self) -> Result<Vec<ChangedPack>, RepositoryError> {
         let mut changed = Vec::new();
         for (key, version) in self.in_use.iter() {
             let Some(tip) = object(&self.tip.desired, key) else { continue };
@@ -125,7 +125,7 @@ fn in_use(desired: &Desired) -> PacksInUse {
 }
 
 /// The versions in `packs` that the agents in `agents` use.
-pub fn used_by(agents: &Desired, packs: &Desired) -> PacksInUse {
+pub(crate) fn used_by(agents: &Desired, packs: &Desired) -> PacksInUse {
     let of_kind = |desired: &Desired, kind: Kind| -> Vec<Arc<Object>> {
         let manifests = desired.objects.iter().filter(|(key, _)| key.kind == kind);
         manifests.map(|(_, manifest)| manifest.object()).collect()

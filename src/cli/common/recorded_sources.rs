@@ -23,12 +23,12 @@ use serin_report::applied::SourceRecord;
 use serin_report::status_branch::{DEFAULT_PREFIX, SOURCES};
 
 const REPO: &str = "sources[].repo";
-pub const BRANCH: &str = "sources[].branch";
-pub const PATH: &str = "sources[].path";
+pub(crate) const BRANCH: &str = "sources[].branch";
+pub(crate) const PATH: &str = "sources[].path";
 
 /// Where a command may look. The cluster is asked only if git has no record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reach {
+pub(crate) enum Reach {
     /// The status branches that the clone has.
     Clone,
     /// Also the status branches that the user's own git can fetch.
@@ -53,7 +53,7 @@ struct Place {
 
 /// The settings `given`, completed with the settings of the source that has `directory`, by default
 /// the current directory. A setting that cannot be read keeps its default.
-pub fn with_recorded_settings(
+pub(crate) fn with_recorded_settings(
     given: &GivenSettings,
     environment: &Environment,
     directory: Option<&Path>,
@@ -97,7 +97,7 @@ pub fn with_recorded_settings(
 }
 
 /// The config branch of all sources on a status branch, unless it is the default.
-pub async fn recorded_branch(repository: &dyn Repository, status_branch: &BranchName) -> Option<String> {
+pub(crate) async fn recorded_branch(repository: &dyn Repository, status_branch: &BranchName) -> Option<String> {
     let records = on_branch(repository, status_branch).await?;
     settings_of(&records, None, &Place::default()).pop().map(|(_, branch)| branch)
 }

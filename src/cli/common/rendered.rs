@@ -14,7 +14,7 @@ use serin_manifest::decision::edit::read_objects;
 const MAX_MIB: usize = 32;
 
 /// The objects in `file`, where `-` is stdin. Those without a namespace get `namespace`.
-pub fn read_rendered(here: &Path, file: &Path, namespace: &str) -> Result<Vec<Arc<Object>>, Failure> {
+pub(crate) fn read_rendered(here: &Path, file: &Path, namespace: &str) -> Result<Vec<Arc<Object>>, Failure> {
     let is_stdin = file == Path::new("-");
     let mut text = Vec::new();
     let name = if is_stdin { "stdin".to_owned() } else { file.display().to_string() };

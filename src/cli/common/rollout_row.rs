@@ -13,7 +13,7 @@ use serin_report::PodCounts;
 use serin_report::view::AgentView;
 
 /// The usual width of the step column.
-pub const STEP_WIDTH: usize = 18;
+pub(crate) const STEP_WIDTH: usize = 18;
 
 /// The width of a pod column: a version, a space, four pods, and two more during an update.
 const PODS_WIDTH: usize = 13;
@@ -24,35 +24,35 @@ const MAX_DOTS: u32 = 12;
 /// The rollout of an agent at one moment.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct RolloutRow {
+pub(crate) struct RolloutRow {
     /// The step or the phase, such as `2/4 pause 5m`. `-`: no rollout.
-    pub step: String,
+    pub(crate) step: String,
     /// The candidate's share of traffic that the steps ask for.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub desired_weight: Option<Weight>,
+    pub(crate) desired_weight: Option<Weight>,
     /// The candidate's share of traffic that reaches available pods.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub delivered_weight: Option<Weight>,
+    pub(crate) delivered_weight: Option<Weight>,
     /// The pods of the stable version.
-    pub stable: VersionPods,
+    pub(crate) stable: VersionPods,
     /// The pods of the candidate.
-    pub candidate: VersionPods,
+    pub(crate) candidate: VersionPods,
 }
 
 /// The pods of one version.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct VersionPods {
+pub(crate) struct VersionPods {
     /// The version of the prompt pack.
-    pub version: String,
+    pub(crate) version: String,
     /// How many pods there should be.
-    pub wanted: u32,
+    pub(crate) wanted: u32,
     /// How many are available.
-    pub available: u32,
+    pub(crate) available: u32,
 }
 
 impl VersionPods {
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.wanted + self.available == 0
     }
 
@@ -74,18 +74,18 @@ impl VersionPods {
 }
 
 /// The header above the rows.
-pub fn header(step_width: usize) -> String {
+pub(crate) fn header(step_width: usize) -> String {
     format!("  time  {:<step_width$} desired  delivered  stable       candidate", "step")
 }
 
 impl RolloutRow {
     /// Whether no rollout is in progress.
-    pub fn is_idle(&self) -> bool {
+    pub(crate) fn is_idle(&self) -> bool {
         self.desired_weight.is_none()
     }
 
     /// Reads the row of an agent from its `view`.
-    pub fn new(cluster: &SimulatedCluster, view: &AgentView) -> Self {
+    pub(crate) fn new(cluster: &SimulatedCluster, view: &AgentView) -> Self {
         let AgentKey { namespace, name } = &view.status.agent;
         let pods = view.pods.unwrap_or_default();
         let version_pods = |deployment: &str, counts: Option<PodCounts>| {
@@ -105,7 +105,7 @@ impl RolloutRow {
     }
 
     /// The row without its time.
-    pub fn render(&self, paint: Paint, step_width: usize) -> String {
+    pub(crate) fn render(&self, paint: Paint, step_width: usize) -> String {
         let weight = |weight: Option<Weight>| weight.map_or_else(|| "-".to_owned(), |weight| format!("{weight}%"));
         let line = format!(
             "{:<step_width$} {:>7} {:>10}  {}{}",
@@ -125,7 +125,7 @@ pub fn view_of(cluster: &SimulatedCluster, agent: &AgentKey, now: Timestamp) -> 
 }
 
 /// What the status of an agent says about its last rollout, or the one in progress.
-pub fn message_of(cluster: &SimulatedCluster, agent: &AgentKey) -> String {
+pub(crate) fn message_of(cluster: &SimulatedCluster, agent: &AgentKey) -> String {
     let live = cluster.live(&ObjectKey::agent(agent));
     live.and_then(|live| live.text("/status/rollout/message").map(str::to_owned)).unwrap_or_default()
 }

@@ -8,11 +8,11 @@ use serin_manifest::{check_label_value, check_qualified_name};
 use serin_report::status::AgentStatus;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Selection {
+pub(crate) struct Selection {
     /// `None`: all namespaces.
-    pub namespace: Option<String>,
+    pub(crate) namespace: Option<String>,
     /// `None`: all agents.
-    pub name: Option<String>,
+    pub(crate) name: Option<String>,
     /// The labels of the agents.
     labels: LabelSelector,
 }
@@ -32,7 +32,7 @@ fn parse_requirement(text: &str) -> Option<SelectorRequirement> {
 
 impl Selection {
     /// Reads `--selector`, such as `team=shop,tier!=test`.
-    pub fn with_labels(self, selector: &str) -> Result<Self, Failure> {
+    pub(crate) fn with_labels(self, selector: &str) -> Result<Self, Failure> {
         let labels = selector.split(',').map(|part| {
             parse_requirement(part).ok_or_else(|| {
                 let message = format!(
@@ -46,7 +46,7 @@ impl Selection {
     }
 
     /// Reads `NAME` or `NAMESPACE/NAME`, and `--namespace`.
-    pub fn parse(agent: Option<&str>, namespace: Option<&str>) -> Result<Self, Failure> {
+    pub(crate) fn parse(agent: Option<&str>, namespace: Option<&str>) -> Result<Self, Failure> {
         let usage = |message: String| Err(Failure::message(ExitStatus::Usage, message));
         let namespace = namespace.map(str::to_owned);
         let Some(agent) = agent else { return Ok(Self { namespace, name: None, labels: LabelSelector::default() }) };
@@ -68,11 +68,11 @@ impl Selection {
         }
     }
 
-    pub fn has_labels_of(&self, agent: &AgentStatus) -> bool {
+    pub(crate) fn has_labels_of(&self, agent: &AgentStatus) -> bool {
         self.labels.matches(|key| Some(agent.labels.get(key).cloned())) == Some(true)
     }
 
-    pub fn has_namespace_of(&self, agent: &AgentKey) -> bool {
+    pub(crate) fn has_namespace_of(&self, agent: &AgentKey) -> bool {
         self.namespace.as_ref().is_none_or(|namespace| *namespace == agent.namespace)
     }
 
@@ -80,7 +80,7 @@ impl Selection {
     ///
     /// # Errors
     /// If no agent or several agents have the name.
-    pub fn find<'a>(&self, all: &[&'a AgentKey]) -> Result<Option<&'a AgentKey>, Failure> {
+    pub(crate) fn find<'a>(&self, all: &[&'a AgentKey]) -> Result<Option<&'a AgentKey>, Failure> {
         let Some(name) = &self.name else { return Ok(None) };
         let in_namespace: Vec<&'a AgentKey> =
             all.iter().copied().filter(|agent| self.has_namespace_of(agent)).collect();

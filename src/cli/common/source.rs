@@ -9,7 +9,10 @@ use serin_controller::settings::validated::{Settings, SourceSettings};
 use serin_manifest::{Desired, OnEdit};
 
 /// Finds the source that `--source` names. Without a name, the settings must have only one source.
-pub fn find_source<'a>(sources: &'a [SourceSettings], name: Option<&str>) -> Result<&'a SourceSettings, Failure> {
+pub(crate) fn find_source<'a>(
+    sources: &'a [SourceSettings],
+    name: Option<&str>,
+) -> Result<&'a SourceSettings, Failure> {
     let names = || sources.iter().map(|source| source.options.name.as_str());
     let message = match (name, sources) {
         (None, [only]) => return Ok(only),
@@ -30,7 +33,11 @@ pub fn find_source<'a>(sources: &'a [SourceSettings], name: Option<&str>) -> Res
 
 /// The source that `--source` names. Without a settings file (`config`), the flag gives the name
 /// that the source has in the daemon.
-pub fn source_of(settings: &Settings, config: Option<&str>, name: Option<&str>) -> Result<SourceSettings, Failure> {
+pub(crate) fn source_of(
+    settings: &Settings,
+    config: Option<&str>,
+    name: Option<&str>,
+) -> Result<SourceSettings, Failure> {
     let Some(name) = name.filter(|_| config.is_none()) else { return find_source(&settings.sources, name).cloned() };
     let name = parse_source_name(name)
         .map_err(|invalid| usage(format!("invalid value {name:?} for --source: {}", invalid.why)))?;
@@ -41,7 +48,7 @@ pub fn source_of(settings: &Settings, config: Option<&str>, name: Option<&str>) 
 
 /// The note that a command does not know the setting `onEdit` of the source. `live` says which
 /// edits of an agent are rolled out now.
-pub fn on_edit_note(desired: &Desired, live: impl Fn(&AgentKey) -> Option<OnEdit>) -> Option<String> {
+pub(crate) fn on_edit_note(desired: &Desired, live: impl Fn(&AgentKey) -> Option<OnEdit>) -> Option<String> {
     let without =
         desired.objects.iter().filter(|(_, manifest)| manifest.object().annotation(ON_EDIT_ANNOTATION).is_none());
     let mut agents = without.filter_map(|(key, _)| key.as_agent());

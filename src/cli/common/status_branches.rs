@@ -14,28 +14,28 @@ use serin_report::status_branch::{CLUSTER, DEFAULT_PREFIX, SOURCES};
 
 /// The status branches of a repository, with the records of their clusters. `None`: an earlier
 /// version of Serin wrote the branch, or the cluster does not run any more.
-pub type ClusterRecords = BTreeMap<BranchName, Option<ClusterRecord>>;
+pub(crate) type ClusterRecords = BTreeMap<BranchName, Option<ClusterRecord>>;
 
 /// The status branch of the cluster that the flags name.
-pub fn named_branch(given: &GivenSettings) -> Option<BranchName> {
+pub(crate) fn named_branch(given: &GivenSettings) -> Option<BranchName> {
     let of_cluster = || given.text("clusterName").map(|name| format!("{DEFAULT_PREFIX}{name}"));
     given.text("statusBranch.name").map(str::to_owned).or_else(of_cluster).map(BranchName::new)
 }
 
 /// The patterns of all status branches. `own` may have another name than the others.
-pub fn status_patterns(own: Option<&BranchName>) -> Vec<String> {
+pub(crate) fn status_patterns(own: Option<&BranchName>) -> Vec<String> {
     let own = own.map(BranchName::as_str).filter(|own| !own.starts_with(DEFAULT_PREFIX));
     own.map(str::to_owned).into_iter().chain([format!("{DEFAULT_PREFIX}*")]).collect()
 }
 
 impl UserClone {
     /// The ref with a branch of the remote.
-    pub fn tracking(&self, branch: &str) -> String {
+    pub(crate) fn tracking(&self, branch: &str) -> String {
         format!("refs/remotes/{}/{branch}", self.remote())
     }
 
     /// Fetches the branches that match. Only a temporary clone may get less than all commits.
-    pub fn fetch_branches(&self, patterns: &[String], depth: CloneDepth) -> Result<(), String> {
+    pub(crate) fn fetch_branches(&self, patterns: &[String], depth: CloneDepth) -> Result<(), String> {
         let mut fetch = self.git(&["fetch", "--quiet", "--no-write-fetch-head"]);
         match depth {
             CloneDepth::Tip if self.is_temporary() => _ = fetch.arg("--depth=1"),
@@ -48,7 +48,7 @@ impl UserClone {
     }
 
     /// The records on the fetched branches that match.
-    pub fn cluster_records(&self, patterns: &[String]) -> ClusterRecords {
+    pub(crate) fn cluster_records(&self, patterns: &[String]) -> ClusterRecords {
         let now = SystemClock.now();
         let record = |reference: &str| {
             let file = self.file_at(reference, CLUSTER)?;
@@ -62,7 +62,7 @@ impl UserClone {
     }
 
     /// The records of the sources on a fetched status branch, by their files.
-    pub fn source_records(&self, branch: &BranchName) -> BTreeMap<TreePath, SourceRecord> {
+    pub(crate) fn source_records(&self, branch: &BranchName) -> BTreeMap<TreePath, SourceRecord> {
         let reference = self.tracking(branch.as_str());
         let files = self.read(&["ls-tree", "--name-only", &reference, SOURCES]).unwrap_or_default();
         let read =

@@ -27,14 +27,14 @@ const REACTION_TIME: Duration = Duration::from_secs(15);
 const USUAL_REACTION_TIME: Duration = Duration::from_secs(3);
 const INTERVAL: Duration = Duration::from_millis(250);
 
-pub struct SwitchedAgent {
-    pub key: AgentKey,
-    pub server: ApiServer,
+pub(crate) struct SwitchedAgent {
+    pub(crate) key: AgentKey,
+    pub(crate) server: ApiServer,
 }
 
 impl SwitchedAgent {
     /// Finds the selected agent, and runs a command for it.
-    pub fn run(
+    pub(crate) fn run(
         selection: &Selection,
         (given, environment): (&GivenSettings, &Environment),
         command: impl AsyncFnOnce(Self) -> Result<ExitStatus, Failure>,
@@ -57,17 +57,17 @@ impl SwitchedAgent {
         runtime.block_on(async { command(with_cluster_timeout(find).await?).await })
     }
 
-    pub async fn get(&self, key: &ObjectKey) -> Result<Option<Arc<Object>>, Failure> {
+    pub(crate) async fn get(&self, key: &ObjectKey) -> Result<Option<Arc<Object>>, Failure> {
         with_cluster_timeout(async { self.server.get(key).await.map_err(cluster_failure) }).await
     }
 
-    pub async fn object(&self) -> Result<Arc<Object>, Failure> {
+    pub(crate) async fn object(&self) -> Result<Arc<Object>, Failure> {
         self.get(&ObjectKey::agent(&self.key))
             .await?
             .ok_or_else(|| not_found(format!("agent \"{}\" not found", self.key)))
     }
 
-    pub async fn status(&self) -> Result<AgentStatus, Failure> {
+    pub(crate) async fn status(&self) -> Result<AgentStatus, Failure> {
         let state = self.get(&ObjectKey::agent_rollout(&self.key)).await?;
         let agent = self.object().await?;
         RolloutState::read(&agent, state.as_deref()).map_err(Failure::unavailable)?;
@@ -75,7 +75,7 @@ impl SwitchedAgent {
     }
 
     /// Whether only the candidate has an available pod. `false` if the user may not read that.
-    pub async fn depends_on_candidate(&self) -> bool {
+    pub(crate) async fn depends_on_candidate(&self) -> bool {
         let Ok([stable, candidate]) = self.object().await.map(|agent| deployment_keys(&agent)) else { return false };
         let pods = async |key| {
             self.get(&key).await.ok().flatten().and_then(|it| it.integer("/status/availableReplicas")).unwrap_or(0)
@@ -85,7 +85,7 @@ impl SwitchedAgent {
 
     /// Sets annotations, and waits until the status shows that Serin `has_reacted`.
     /// `until_then` completes the warning "until Serin reacts, ...".
-    pub async fn switch(
+    pub(crate) async fn switch(
         &self,
         annotations: Value,
         until_then: &str,

@@ -38,23 +38,23 @@ const STATUS_BRANCH: &str = "serin/status/demo";
 
 /// Flags of `serin demo`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct DemoArgs {
+pub(crate) struct DemoArgs {
     /// Directory for the repository and its clone. Replaces an earlier demo, unless that contains
     /// your own commits or changes
     #[arg(long, value_name = "DIR", default_value = "./serin-demo")]
-    pub dir: PathBuf,
+    pub(crate) dir: PathBuf,
 
     /// Serve the web page and print its address, and keep running at the end, so that you can push
     /// from the clone
     #[arg(long)]
-    pub keep_running: bool,
+    pub(crate) keep_running: bool,
 }
 
 /// Runs the demo. The log goes to a file in its directory.
 ///
 /// # Errors
 /// If git is not installed, the directory cannot be used, or a rollout does not end as expected.
-pub fn run(args: &DemoArgs, log: &LogSettings) -> Result<ExitStatus, Failure> {
+pub(crate) fn run(args: &DemoArgs, log: &LogSettings) -> Result<ExitStatus, Failure> {
     git(Path::new("/"), &["--version"])?;
     let directory = DemoDirectory::claim(&args.dir)?;
     create_repository(&directory.repository(), &directory.clone_directory())?;

@@ -31,12 +31,12 @@ enum SourceNamedBy {
     Default,
 }
 
-pub struct DiffInput {
-    pub settings: Settings,
+pub(crate) struct DiffInput {
+    pub(crate) settings: Settings,
     /// The source that the manifests belong to.
-    pub source: SourceSettings,
+    pub(crate) source: SourceSettings,
     named_by: SourceNamedBy,
-    pub loaded: Arc<LoadedCommit>,
+    pub(crate) loaded: Arc<LoadedCommit>,
     /// Where the manifests are, for people.
     pub(super) place: String,
     reader: Source,
@@ -45,7 +45,11 @@ pub struct DiffInput {
 }
 
 impl DiffInput {
-    pub async fn read(args: DiffArgs, mut given: GivenSettings, environment: &Environment) -> Result<Self, Failure> {
+    pub(crate) async fn read(
+        args: DiffArgs,
+        mut given: GivenSettings,
+        environment: &Environment,
+    ) -> Result<Self, Failure> {
         let DiffArgs { directory, revision, source: source_name, config, output: _ } = args;
         if directory.is_some() && given.first_flag(|key| key == "sources[].repo").is_some() {
             return Err(usage("PATH cannot be used with --repo"));
@@ -85,7 +89,7 @@ impl DiffInput {
     }
 
     /// Without a name, takes that of the source that owns the live objects.
-    pub fn find_source_name(&mut self, live: &LiveObjects) {
+    pub(crate) fn find_source_name(&mut self, live: &LiveObjects) {
         if let (SourceNamedBy::Default, Some(owner)) = (self.named_by, live.owner(&self.loaded.desired)) {
             self.source.options.name = SourceName::new(owner);
         }

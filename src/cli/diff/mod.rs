@@ -52,13 +52,13 @@ use serin_manifest::{Diagnostic, restart_note};
 use serin_report::AgentCondition;
 use serin_report::preset::ResolvedPreset;
 
-pub const EXAMPLES: &str = "\
+pub(crate) const EXAMPLES: &str = "\
 Examples:
   serin diff . --config .serin-values.yaml   compare the working tree with the cluster
   serin diff clusters/prod                   compare one directory
   serin diff --revision my-branch            compare a branch, tag or commit";
 
-pub const HELP: &str = "\
+pub(crate) const HELP: &str = "\
 The command uses server-side dry runs, so it changes nothing. You still need permission to list,
 create and patch the objects.";
 
@@ -66,32 +66,32 @@ create and patch the objects.";
 #[derive(Clone, Debug, Default, clap::Args)]
 #[command(args(setting_flags("diff")))]
 #[command(mut_arg("repo", |arg| arg.help("URL or path of a repository to compare, instead of a local directory")))]
-pub struct DiffArgs {
+pub(crate) struct DiffArgs {
     /// Manifest directory in a git clone [default: the current directory, or the repository that
     /// --repo or --config names]
     #[arg(value_name = "PATH")]
-    pub directory: Option<String>,
+    pub(crate) directory: Option<String>,
 
     /// Branch, tag or commit to compare [default: the working tree]
     #[arg(long, visible_alias = "rev", value_name = "REV")]
-    pub revision: Option<String>,
+    pub(crate) revision: Option<String>,
 
     /// Output format: text or json
     #[arg(short, long, value_enum, default_value_t = DiffFormat::Text, hide_possible_values = true, value_name = "FORMAT")]
-    pub output: DiffFormat,
+    pub(crate) output: DiffFormat,
 
     /// Settings file for serin run
     #[arg(long, value_name = "FILE", env = "SERIN_CONFIG", help_heading = "Source")]
-    pub config: Option<String>,
+    pub(crate) config: Option<String>,
 
     /// Source of the manifests [default: the only source, or the source that owns the live objects]
     #[arg(long, value_name = "NAME", env = "SERIN_SOURCE", help_heading = "Source")]
-    pub source: Option<String>,
+    pub(crate) source: Option<String>,
 }
 
 /// `--output`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub enum DiffFormat {
+pub(crate) enum DiffFormat {
     /// For people.
     #[default]
     Text,
@@ -103,7 +103,7 @@ pub enum DiffFormat {
 ///
 /// # Errors
 /// If the settings are invalid, or the manifests or the cluster cannot be read.
-pub fn run(args: DiffArgs, given: GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
+pub(crate) fn run(args: DiffArgs, given: GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
     let runtime = single_thread_runtime()?;
     let given = match args.config.as_deref().filter(|config| !config.is_empty()) {
         Some(_) => given,

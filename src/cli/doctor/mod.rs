@@ -34,12 +34,12 @@ use serin_controller::settings::{Environment, GivenSettings, SettingsUse, settin
 use serin_controller::web::check_hook_secret;
 use serin_report::SourceStatus;
 
-pub const EXAMPLES: &str = "\
+pub(crate) const EXAMPLES: &str = "\
 Examples:
   kubectl exec -n serin deploy/serin -- serin doctor   check the installed controller
   serin doctor --config serin.yaml --context prod      check from your machine";
 
-pub const HELP: &str = "\
+pub(crate) const HELP: &str = "\
 The command accepts the same settings as serin run. In the controller's pod, it uses the
 controller's settings, ServiceAccount and credentials. To verify push access, it pushes an empty
 commit to the status branch.";
@@ -47,24 +47,24 @@ commit to the status branch.";
 /// Flags of `serin doctor`.
 #[derive(Debug, clap::Args)]
 #[command(args(setting_flags("run")))]
-pub struct DoctorArgs {
+pub(crate) struct DoctorArgs {
     /// Settings file for serin run
     #[arg(long, value_name = "FILE", env = "SERIN_CONFIG")]
-    pub config: Option<String>,
+    pub(crate) config: Option<String>,
 
     /// User whose permissions to check, such as system:serviceaccount:serin:serin [default: the
     /// current user]
     #[arg(long = "as", value_name = "USER")]
-    pub user: Option<String>,
+    pub(crate) user: Option<String>,
 
     /// Output format: text or json
     #[arg(short, long, value_enum, default_value_t = DoctorFormat::Text, hide_possible_values = true, value_name = "FORMAT")]
-    pub output: DoctorFormat,
+    pub(crate) output: DoctorFormat,
 }
 
 /// `--output`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum DoctorFormat {
+pub(crate) enum DoctorFormat {
     /// For people.
     Text,
     /// One JSON object.
@@ -75,7 +75,7 @@ pub enum DoctorFormat {
 ///
 /// # Errors
 /// If the settings are invalid. A failed check is no error.
-pub fn run(args: &DoctorArgs, given: GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
+pub(crate) fn run(args: &DoctorArgs, given: GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
     let loaded = load(args.config.as_deref(), given, environment, SettingsUse::Daemon).map_err(Failure::usage)?;
     loaded.warnings.iter().for_each(|warning| print_note(&format!("warning: {warning}")));
     let settings = &loaded.settings;

@@ -32,14 +32,14 @@ use report::EvalReport;
 use suite::{EvalSecrets, Suite};
 use template::{LocalTemplate, TestScope};
 
-pub const EXAMPLES: &str = "\
+pub(crate) const EXAMPLES: &str = "\
 Examples:
   helm template bot apps/bot -n shop | serin eval bot-smoke -n shop --rendered -
   serin eval smoke --url http://localhost:8080   find the template smoke under this directory
   serin eval smoke.yaml --url ws://localhost:8080 -H 'x-user-id: me' --report report.html
   serin eval smoke --url http://localhost:8081 --baseline-url http://localhost:8080";
 
-pub const HELP: &str = "\
+pub(crate) const HELP: &str = "\
 For the agent, set SERIN_AGENT_TOKEN, or SERIN_AGENT_USERNAME and SERIN_AGENT_PASSWORD. For the
 judge, set SERIN_JUDGE_API_KEY. Without them, --rendered reads the Secrets that the template names.
 
@@ -50,48 +50,48 @@ comparison lacks evidence";
 /// Flags of `serin eval`.
 #[derive(Debug, clap::Args)]
 #[command(args(setting_flags("eval")))]
-pub struct EvalArgs {
+pub(crate) struct EvalArgs {
     /// RolloutAnalysis to run: a file, or a NAME or NAMESPACE/NAME to look up under the current
     /// directory
     #[arg(value_name = "TEMPLATE")]
-    pub template: String,
+    pub(crate) template: String,
 
     /// Agent URL. ws:// and wss:// select the WebSocket facade; other URLs use the template's
     /// protocol. If no protocol is set, /ws is the facade, /functions/NAME a function, and any
     /// other path an OpenAI-compatible chat endpoint. A URL without a path gets the default path
     #[arg(long, value_name = "URL", required_unless_present_any = ["rendered", "namespace", "yes"])]
-    pub url: Option<String>,
+    pub(crate) url: Option<String>,
 
     /// Baseline agent to compare with, such as the stable version; it receives the same cases. Its
     /// results affect the exit code only with `confirm` or `pairwise`
     #[arg(long, value_name = "URL")]
-    pub baseline_url: Option<String>,
+    pub(crate) baseline_url: Option<String>,
 
     /// Request header to send to the agents, as 'NAME: VALUE'; can be repeated
     #[arg(short = 'H', long = "header", value_name = "HEADER")]
-    pub headers: Vec<String>,
+    pub(crate) headers: Vec<String>,
 
     /// Template argument; can be repeated. The argument agent defaults to "agent". With --rendered,
     /// it selects the Deployment, by default that of the agent that uses the template
     #[arg(long = "arg", value_name = "NAME=VALUE")]
-    pub arguments: Vec<String>,
+    pub(crate) arguments: Vec<String>,
 
     /// Run only this metric [default: all metrics that use the conversation provider]
     #[arg(long, value_name = "NAME")]
-    pub metric: Option<String>,
+    pub(crate) metric: Option<String>,
 
     /// Base URL of the judge; overrides the URL in its Provider
     #[arg(long, value_name = "URL")]
-    pub judge_url: Option<String>,
+    pub(crate) judge_url: Option<String>,
 
     /// Judge model; overrides the model in its Provider. With this flag and --judge-url, an
     /// OpenAI-compatible judge needs no Provider
     #[arg(long, value_name = "MODEL")]
-    pub judge_model: Option<String>,
+    pub(crate) judge_model: Option<String>,
 
     /// Output format: text, json or junit; progress is written to stderr
     #[arg(short, long, value_enum, default_value_t = EvalFormat::Text, hide_possible_values = true, value_name = "FORMAT")]
-    pub output: EvalFormat,
+    pub(crate) output: EvalFormat,
 
     /// Instead of --url: start a temporary pod from up to 32 MiB of manifests (- for stdin), and
     /// test it with a running pod of the app as the baseline
@@ -137,7 +137,7 @@ impl EvalArgs {
 
 /// `--output`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum EvalFormat {
+pub(crate) enum EvalFormat {
     /// For people.
     Text,
     /// One JSON object.

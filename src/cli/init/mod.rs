@@ -49,7 +49,7 @@ Examples:
 /// Flags of `serin init`.
 #[derive(Debug, clap::Args)]
 #[command(args(setting_flags("init")))]
-pub struct InitArgs {
+pub(crate) struct InitArgs {
     /// Let Argo CD, Flux or Helm keep applying the Deployment (recommended). PATH and -f then set
     /// the agent's revertPaths
     #[arg(long, conflicts_with_all = ["skip", "release", "set", "helm_skip_kind"])]

@@ -28,12 +28,12 @@ use serin_manifest::OnEdit;
 use serin_manifest::decision::publish_message;
 use serin_manifest::decision::publish_pack::EditChoice;
 
-pub const EXAMPLES: &str = "\
+pub(crate) const EXAMPLES: &str = "\
 Examples:
   serin pack publish prompts/support   publish the files in this directory
   serin pack publish .                 publish your edits to a pack's ConfigMap";
 
-pub const HELP: &str = "\
+pub(crate) const HELP: &str = "\
 The commit adds a ConfigMap and a PromptPack for the new version next to the latest version, and
 sets the new version as the agents' candidate. For agents with on-edit: rollout-all, it updates the
 spec instead. If you edited the ConfigMap of a version that is in use, your edit becomes the new
@@ -44,15 +44,15 @@ The command rejects a pack that would leave a promptkit agent unable to respond.
 
 /// Flags of `serin pack`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct PackArgs {
+pub(crate) struct PackArgs {
     #[command(subcommand)]
     #[doc = "What to do."]
-    pub command: PackCommand,
+    pub(crate) command: PackCommand,
 }
 
 /// The commands for prompt packs.
 #[derive(Clone, Debug, clap::Subcommand)]
-pub enum PackCommand {
+pub(crate) enum PackCommand {
     /// Commit a new version of a prompt pack, and roll it out
     #[command(before_help = EXAMPLES, after_help = HELP)]
     Publish(PublishArgs),
@@ -67,43 +67,43 @@ pub enum PackCommand {
     "Manifest directory [default: DIR, or the current directory if DIR is a pack]"
 )))]
 #[command(mut_arg("cluster-name", |arg| arg.help("Cluster that promotes the candidates")))]
-pub struct PublishArgs {
+pub(crate) struct PublishArgs {
     /// Directory containing a pack's files, or the edited manifests of a PromptPack
     #[arg(value_name = "DIR")]
-    pub directory: PathBuf,
+    pub(crate) directory: PathBuf,
 
     /// Pack name [default: the id in pack.json, the name of DIR, or the edited pack]
     #[arg(long, value_name = "NAME")]
-    pub pack: Option<String>,
+    pub(crate) pack: Option<String>,
 
     /// Version to publish [default: the version in pack.json if it is new, otherwise the next minor
     /// version after the latest]
     #[arg(long, value_name = "VERSION")]
-    pub version: Option<String>,
+    pub(crate) version: Option<String>,
 
     /// Agent to roll the new version out to; can be repeated [default: all agents with rollout
     /// steps that use the pack, or its edited version]
     #[arg(long = "agent", value_name = "NAME")]
-    pub agents: Vec<String>,
+    pub(crate) agents: Vec<String>,
 
     /// Update the spec of agents with on-edit: rollout, as for agents with rollout-all
     #[arg(long)]
-    pub as_edit: bool,
+    pub(crate) as_edit: bool,
 
     /// Namespace of the pack and its agents
     #[arg(short, long, value_name = "NAME")]
-    pub namespace: Option<String>,
+    pub(crate) namespace: Option<String>,
 
     #[command(flatten)]
     #[doc = "What to do with the commit."]
-    pub commit: CommitFlags,
+    pub(crate) commit: CommitFlags,
 }
 
 /// Runs a command for prompt packs.
 ///
 /// # Errors
 /// If there is nothing to publish, or the commit cannot be made or pushed.
-pub fn run(args: &PackArgs, given: &GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
+pub(crate) fn run(args: &PackArgs, given: &GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
     let PackCommand::Publish(args) = &args.command;
     let is_content = content::is_pack(&environment.current_dir.join(&args.directory));
     let manifests = (!is_content && given.text("sources[].repo").is_none()).then_some(args.directory.as_path());

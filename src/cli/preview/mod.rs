@@ -45,7 +45,7 @@ use serin_controller::simulation::scenario_file::Scenario;
 use serin_manifest::Diagnostic;
 use serin_report::preset::ResolvedPreset;
 
-pub const EXAMPLES: &str = "\
+pub(crate) const EXAMPLES: &str = "\
 Examples:
   helm template bot apps/bot -n shop | serin preview --rendered - --rendered-before before.yaml
   serin preview                          preview the working tree
@@ -56,7 +56,7 @@ Examples:
   serin preview --rendered app.yaml      include a Deployment that another tool applies
   serin preview -o markdown              print a pull request comment";
 
-pub const HELP: &str = "\
+pub(crate) const HELP: &str = "\
 The preview assumes that all pods become available and all measurements pass. To simulate
 failures, use --scenario.";
 
@@ -66,38 +66,38 @@ failures, use --scenario.";
 #[command(mut_arg("branch", |arg| arg.help("Branch that Serin follows [default: read from the status branch, or main]")))]
 #[command(mut_arg("status-branch", |arg| arg.help("Status branch [default: the only branch under serin/status/]")))]
 #[command(mut_arg("context", |arg| arg.help("Kubeconfig context to compare with [default: compare with git]")))]
-pub struct PreviewArgs {
+pub(crate) struct PreviewArgs {
     /// Manifest directory in a git clone [default: the current directory]
     #[arg(value_name = "PATH")]
-    pub directory: Option<String>,
+    pub(crate) directory: Option<String>,
 
     /// Commits to compare [default: compare the remote branch with the working tree]
     #[arg(long = "rev", value_name = "A..B")]
-    pub revisions: Option<String>,
+    pub(crate) revisions: Option<String>,
 
     /// Scenario file that describes the events after the push
     #[arg(long, value_name = "FILE", conflicts_with = "output")]
-    pub scenario: Option<PathBuf>,
+    pub(crate) scenario: Option<PathBuf>,
 
     /// Rerun the preview whenever a file changes
     #[arg(short, long, conflicts_with = "revisions")]
-    pub watch: bool,
+    pub(crate) watch: bool,
 
     /// Maximum number of agents to simulate
     #[arg(long, value_name = "N", default_value_t = 20)]
-    pub limit: usize,
+    pub(crate) limit: usize,
 
     /// Output format: text, json, yaml or markdown
     #[arg(short, long, value_enum, default_value_t = PreviewFormat::Text, hide_possible_values = true, value_name = "FORMAT")]
-    pub output: PreviewFormat,
+    pub(crate) output: PreviewFormat,
 
     /// Settings file for serin run
     #[arg(long, value_name = "FILE", env = "SERIN_CONFIG", help_heading = "Source")]
-    pub config: Option<String>,
+    pub(crate) config: Option<String>,
 
     /// Source of the manifests [default: the only source]
     #[arg(long, value_name = "NAME", env = "SERIN_SOURCE", help_heading = "Source")]
-    pub source: Option<String>,
+    pub(crate) source: Option<String>,
 
     #[command(flatten)]
     rendered: RenderedFlags,
@@ -112,7 +112,7 @@ impl PreviewArgs {
 
 /// `--output`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub enum PreviewFormat {
+pub(crate) enum PreviewFormat {
     /// For people.
     #[default]
     Text,
@@ -128,7 +128,7 @@ pub enum PreviewFormat {
 ///
 /// # Errors
 /// If the settings or a revision are invalid, or the manifests cannot be read.
-pub fn run(args: &PreviewArgs, given: &GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
+pub(crate) fn run(args: &PreviewArgs, given: &GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
     let reach = if is_live(given) { Reach::GitAndCluster } else { Reach::Git };
     let given = &match args.config_file() {
         Some(_) => given.clone(),

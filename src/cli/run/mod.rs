@@ -25,21 +25,21 @@ use serin_measure::HttpMetricSource;
 /// Flags of `serin run`.
 #[derive(Debug, clap::Args)]
 #[command(args(setting_flags("run")))]
-pub struct RunArgs {
+pub(crate) struct RunArgs {
     /// YAML settings file
     #[arg(long, value_name = "FILE", env = "SERIN_CONFIG")]
-    pub config: Option<String>,
+    pub(crate) config: Option<String>,
 
     /// Print the effective settings as a settings file, with the origin of each value, and exit
     #[arg(long)]
-    pub print_config: bool,
+    pub(crate) print_config: bool,
 }
 
 /// Runs the daemon until a signal stops it. With `--print-config`, only prints the settings.
 ///
 /// # Errors
 /// If the settings are invalid, or the daemon cannot start.
-pub fn run(args: &RunArgs, given: GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
+pub(crate) fn run(args: &RunArgs, given: GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
     let loaded =
         load(args.config.as_deref(), given.clone(), environment, SettingsUse::Daemon).map_err(Failure::usage)?;
     if args.print_config {
@@ -96,7 +96,7 @@ fn run_daemon(
     }
 }
 
-pub fn serve_failure(error: ServeError) -> Failure {
+pub(crate) fn serve_failure(error: ServeError) -> Failure {
     match error {
         ServeError::Connect(_) => Failure::unavailable(error),
         // The address and the directory are settings, and another process may use them.
@@ -106,7 +106,7 @@ pub fn serve_failure(error: ServeError) -> Failure {
 
 /// Resolves at the first SIGTERM or SIGINT, or with `terminal_closed`. After that, the next signal
 /// exits the process at once.
-pub fn stop_signal(terminal_closed: impl Future<Output = ()>) -> Result<impl Future<Output = ()>, Failure> {
+pub(crate) fn stop_signal(terminal_closed: impl Future<Output = ()>) -> Result<impl Future<Output = ()>, Failure> {
     let mut signals = StopSignals::listen()?;
     Ok(async move {
         let first = tokio::select! {

@@ -18,17 +18,17 @@ use serin_report::status::AgentStatus;
 use serin_report::view::AgentView;
 
 /// An agent in the cluster.
-pub struct AgentInCluster {
-    pub status: AgentStatus,
+pub(crate) struct AgentInCluster {
+    pub(crate) status: AgentStatus,
     /// The source that it comes from. `None`: unknown, for example without the right to read it.
-    pub source: Option<SourceStatus>,
+    pub(crate) source: Option<SourceStatus>,
 }
 
 /// Reads an agent from the cluster.
 ///
 /// # Errors
 /// If the cluster cannot be reached, or does not have the agent.
-pub async fn live_agent(
+pub(crate) async fn live_agent(
     agent: &AgentKey,
     given: &GivenSettings,
     environment: &Environment,
@@ -47,15 +47,15 @@ pub async fn live_agent(
 }
 
 /// The status branch, as a clone knows it.
-pub struct BranchStatuses {
-    pub tip: CommitSha,
-    pub statuses: BTreeMap<AgentKey, AgentStatus>,
+pub(crate) struct BranchStatuses {
+    pub(crate) tip: CommitSha,
+    pub(crate) statuses: BTreeMap<AgentKey, AgentStatus>,
     /// When it was written, for people.
-    pub written: Option<String>,
+    pub(crate) written: Option<String>,
 }
 
 /// Reads the status of all agents from the status branch. `None`: the branch is still at `known`.
-pub async fn statuses_on_branch(
+pub(crate) async fn statuses_on_branch(
     given: &GivenSettings,
     environment: &Environment,
     known: Option<&CommitSha>,
@@ -73,7 +73,7 @@ pub async fn statuses_on_branch(
 ///
 /// # Errors
 /// If the branch cannot be read, or does not have the agent.
-pub async fn status_on_branch(
+pub(crate) async fn status_on_branch(
     agent: &AgentKey,
     given: &GivenSettings,
     environment: &Environment,

@@ -35,10 +35,9 @@ use serin_controller::settings::{Environment, GivenSettings, setting_flags};
 use serin_io::clock::{Clock, SystemClock};
 use serin_report::view;
 
-pub use current::{AgentInCluster, BranchStatuses, live_agent, status_on_branch, statuses_on_branch};
-pub use serin_report::{AgentPods, DecisionView, NextEvent, PodCounts, StepState, StepView, UnreadyPod};
+pub(crate) use current::{AgentInCluster, BranchStatuses, live_agent, status_on_branch, statuses_on_branch};
 
-pub const EXAMPLES: &str = "\
+pub(crate) const EXAMPLES: &str = "\
 Examples:
   serin status                list all agents
   serin status shop/bot       show one agent
@@ -56,44 +55,44 @@ const REPO_HELP: &str =
 #[command(mut_arg("branch", |arg| arg.help("Config branch to show commits from [default: the branch that Serin follows]")))]
 #[command(mut_arg("cluster-name", |arg| arg.help("Cluster whose status branch to read")))]
 #[command(mut_arg("status-branch", |arg| arg.help("Status branch [default: the only branch under serin/status/]")))]
-pub struct StatusArgs {
+pub(crate) struct StatusArgs {
     /// Agent to show: NAME or NAMESPACE/NAME [default: list all agents]
     #[arg(value_name = "AGENT")]
-    pub agent: Option<String>,
+    pub(crate) agent: Option<String>,
 
     /// Namespace of the agents [default: all namespaces]
     #[arg(short, long, value_name = "NAME", conflicts_with = "all_namespaces")]
-    pub namespace: Option<String>,
+    pub(crate) namespace: Option<String>,
 
     /// List agents in all namespaces (the default)
     #[arg(short = 'A', long)]
-    pub all_namespaces: bool,
+    pub(crate) all_namespaces: bool,
 
     /// Label selector, such as team=shop,tier!=test
     #[arg(short = 'l', long, value_name = "SELECTOR", conflicts_with = "agent")]
-    pub selector: Option<String>,
+    pub(crate) selector: Option<String>,
 
     /// Output format: table, json, yaml or name
     #[arg(short, long, value_enum, default_value_t = StatusFormat::Table, hide_possible_values = true, value_name = "FORMAT")]
-    pub output: StatusFormat,
+    pub(crate) output: StatusFormat,
 
     /// Do not print table headers
     #[arg(long)]
-    pub no_headers: bool,
+    pub(crate) no_headers: bool,
 
     /// Watch for changes until Ctrl-C
     #[arg(short, long)]
-    pub watch: bool,
+    pub(crate) watch: bool,
 
     /// Read the status branch instead of the cluster; pod counts are not available. Does not fetch
     /// in a clone that already has the branch; run git fetch first, or add --watch
     #[arg(long)]
-    pub from_git: bool,
+    pub(crate) from_git: bool,
 }
 
 /// `--output`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub enum StatusFormat {
+pub(crate) enum StatusFormat {
     /// A table, or a page for one agent.
     #[default]
     Table,
@@ -118,7 +117,7 @@ enum Shown {
 ///
 /// # Errors
 /// If the cluster or the repository cannot be read, or the agent is not found.
-pub fn run(args: &StatusArgs, given: &GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
+pub(crate) fn run(args: &StatusArgs, given: &GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
     let mut selection = Selection::parse(args.agent.as_deref(), args.namespace.as_deref())?;
     if let Some(selector) = &args.selector {
         selection = selection.with_labels(selector)?;

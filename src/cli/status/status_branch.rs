@@ -30,11 +30,11 @@ use serin_report::view::AgentView;
 /// How many rollouts of an agent are read.
 const MAX_ROLLOUTS: usize = 20;
 
-pub struct StatusBranchReader {
-    pub repository: StatusRepository,
-    pub branch: BranchName,
+pub(crate) struct StatusBranchReader {
+    pub(crate) repository: StatusRepository,
+    pub(crate) branch: BranchName,
     /// The branch that Serin follows.
-    pub config_branch: BranchName,
+    pub(crate) config_branch: BranchName,
     tip: CommitSha,
     statuses: BTreeMap<AgentKey, AgentStatus>,
     /// The agents whose status cannot be read, and why. They are not deleted.
@@ -43,7 +43,7 @@ pub struct StatusBranchReader {
     histories: Vec<(TreePath, BlobId)>,
 }
 
-pub enum StatusRepository {
+pub(crate) enum StatusRepository {
     Clone(Checkout),
     Remote(CommandMirror),
 }
@@ -73,7 +73,7 @@ impl StatusBranchReader {
     }
 
     /// Finds the branch.
-    pub async fn find(given: &GivenSettings, environment: &Environment) -> Result<Self, Failure> {
+    pub(crate) async fn find(given: &GivenSettings, environment: &Environment) -> Result<Self, Failure> {
         let found = Self::find_as_given(given, environment).await?;
         let files = found.repository.files();
         if given.text(BRANCH).is_some() {
@@ -147,7 +147,7 @@ impl StatusBranchReader {
     }
 
     /// The newest commit of the branch.
-    pub fn tip(&self) -> &CommitSha {
+    pub(crate) fn tip(&self) -> &CommitSha {
         &self.tip
     }
 
@@ -322,7 +322,7 @@ async fn branch_not_found(repository: &StatusRepository, branch: &BranchName) ->
 }
 
 /// Fetches a branch into a clone with the user's own git, which has their credentials.
-pub fn fetch_with_git(clone: &Path, branch: &BranchName) -> Result<(), String> {
+pub(crate) fn fetch_with_git(clone: &Path, branch: &BranchName) -> Result<(), String> {
     let Ok(checkout) = Checkout::find(clone) else { return Ok(()) };
     let remote = checkout.remote_of(MAIN_BRANCH);
     let tracking = format!("refs/remotes/{remote}/{branch}");

@@ -40,7 +40,7 @@ const REDRAW_INTERVAL: Duration = Duration::from_secs(1);
 const DEBOUNCE: Duration = Duration::from_millis(100);
 
 /// How often the status branch is fetched, and the state of Serin is read.
-pub const FETCH_INTERVAL: Duration = Duration::from_secs(5);
+pub(crate) const FETCH_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How many fetches have to fail in a row before the user is told. Another command may fetch into
 /// the same clone.
@@ -88,22 +88,22 @@ async fn watch_branch(
 }
 
 /// The error, if it has occurred [`REPORTED_FAILURES`] times in a row.
-pub fn repeated(error: Option<String>, failures: &mut u32) -> Option<String> {
+pub(crate) fn repeated(error: Option<String>, failures: &mut u32) -> Option<String> {
     *failures = if error.is_some() { failures.saturating_add(1) } else { 0 };
     error.filter(|_| *failures >= REPORTED_FAILURES)
 }
 
 /// The watches of the selected agents.
-pub struct WatchedCluster {
-    pub server: ApiServer,
+pub(crate) struct WatchedCluster {
+    pub(crate) server: ApiServer,
     /// The same server without watches, for periodic reads.
-    pub unwatched: ApiServer,
-    pub serin: SerinStates,
+    pub(crate) unwatched: ApiServer,
+    pub(crate) serin: SerinStates,
 }
 
 impl WatchedCluster {
     /// Watches what the status of an agent needs, and `more`. Waits for the first lists.
-    pub async fn connect(
+    pub(crate) async fn connect(
         given: &GivenSettings,
         selection: &Selection,
         environment: &Environment,

@@ -48,7 +48,7 @@ use serin_report::wait::ChangeResult;
 use awaited::AwaitedCommits;
 use source::{AwaitedSource, RecordPlace};
 
-pub const EXAMPLES: &str = "\
+pub(crate) const EXAMPLES: &str = "\
 Examples:
   git push && serin wait                   wait for the current commit
   serin wait shop/bot --commit 4f2a1c9     report one agent's result, even for a past rollout
@@ -56,7 +56,7 @@ Examples:
   serin wait shop/bot --in-cluster         wait for the verdict on what is deployed now, as in a hook
   git push && serin wait shop/bot --in-cluster --commit HEAD";
 
-pub const HELP: &str = "\
+pub(crate) const HELP: &str = "\
 The command reads the status branches with your git binary, and does not need cluster access.
 With --in-cluster, it reads the cluster instead.
 
@@ -81,31 +81,31 @@ const ANNOTATION_TIME: Duration = Duration::from_secs(20);
 #[command(mut_arg("branch", |arg| arg.help("With --repo: branch that HEAD refers to [default: the branch that Serin follows]")))]
 #[command(mut_arg("cluster-name", |arg| arg.help("Cluster to wait for [default: all clusters that apply the commit]")))]
 #[command(mut_arg("status-branch", |arg| arg.help("Status branch to read [default: all branches under serin/status/]")))]
-pub struct WaitArgs {
+pub(crate) struct WaitArgs {
     /// Agent to wait for: NAME or NAMESPACE/NAME [default: everything that the commit changes]
     #[arg(value_name = "AGENT")]
-    pub agent: Option<String>,
+    pub(crate) agent: Option<String>,
 
     /// Namespace of the objects to wait for [default: all namespaces]
     #[arg(short, long, value_name = "NAME")]
-    pub namespace: Option<String>,
+    pub(crate) namespace: Option<String>,
 
     /// Commit to wait for. A merge commit includes all changes that it merges into the branch
     /// [default: HEAD]
     #[arg(long, value_name = "REV")]
-    pub commit: Option<String>,
+    pub(crate) commit: Option<String>,
 
     /// Wait for all changes after this commit [default: the parent of --commit]
     #[arg(long, value_name = "REV")]
-    pub since: Option<String>,
+    pub(crate) since: Option<String>,
 
     /// Maximum time to wait, such as 30m [default: no timeout]
     #[arg(long, value_name = "DURATION", value_parser = parse_timeout)]
-    pub timeout: Option<Duration>,
+    pub(crate) timeout: Option<Duration>,
 
     /// Has no effect, because the status branch is the default
     #[arg(long, hide = true)]
-    pub from_git: bool,
+    pub(crate) from_git: bool,
 
     /// Read the verdict on a followed Deployment from the cluster: on --commit if that is set, or
     /// else on its current state
@@ -121,7 +121,7 @@ fn parse_timeout(text: &str) -> Result<Duration, String> {
 ///
 /// # Errors
 /// If the repository cannot be read at the start, or no cluster follows the commit.
-pub fn run(args: &WaitArgs, given: &GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
+pub(crate) fn run(args: &WaitArgs, given: &GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
     if args.in_cluster {
         return in_cluster::run(args, given, environment);
     }

@@ -178,7 +178,7 @@ impl AwaitedSource {
     }
 
     /// Whether a tool has deployed the commit without a change of its agent.
-    pub fn has_unchanged(&self) -> bool {
+    pub(crate) fn has_unchanged(&self) -> bool {
         self.syncs.iter().any(|sync| matches!(sync.state, SyncProgress::Unchanged))
     }
 

@@ -9,7 +9,7 @@ use serin_controller::settings::yaml_string;
 use serin_measure::conversation::{TextDigest, traits_of};
 use serin_measure::detection::MESSAGE;
 
-pub struct DefaultCase {
+pub(crate) struct DefaultCase {
     name: &'static str,
     messages: &'static [&'static str],
     /// What the last answer repeats if the app has a memory.
@@ -18,7 +18,7 @@ pub struct DefaultCase {
 
 /// These messages fit any app, and never ask it to change data. A loss needs [`MIN_CASES`] cases,
 /// so several ask for tools and for sources. Rollouts also check stable with the first message.
-pub static DEFAULT_CASES: [DefaultCase; 12] = [
+pub(crate) static DEFAULT_CASES: [DefaultCase; 12] = [
     DefaultCase::new("greeting", &[MESSAGE]),
     DefaultCase::new("getting started", &["What do your documents say about getting started?"]),
     DefaultCase::new("common problem", &["Search your knowledge base for a common problem, and name your sources."]),
@@ -40,16 +40,16 @@ pub static DEFAULT_CASES: [DefaultCase; 12] = [
 const ADD_QUESTIONS: &str = "add real questions from your users to `tests` in the RolloutAnalysis";
 
 /// What stable has answered in one of the [`DEFAULT_CASES`].
-pub struct TriedCase {
-    pub case: &'static DefaultCase,
+pub(crate) struct TriedCase {
+    pub(crate) case: &'static DefaultCase,
     /// The error has no credentials.
-    pub answers: Result<Vec<Answer>, String>,
+    pub(crate) answers: Result<Vec<Answer>, String>,
     /// Whether it got its answers only when no other case was running.
-    pub needed_retry: bool,
+    pub(crate) needed_retry: bool,
 }
 
 /// The [`DEFAULT_CASES`] that are written to the manifest.
-pub struct DefaultTest {
+pub(crate) struct DefaultTest {
     cases: Vec<&'static DefaultCase>,
     /// Whether stable has shown its memory, so that a case can assert it.
     has_memory: bool,
@@ -61,7 +61,7 @@ impl DefaultCase {
         Self { name, messages, recalls: None }
     }
 
-    pub fn turns(&self) -> Vec<TestTurn> {
+    pub(crate) fn turns(&self) -> Vec<TestTurn> {
         self.messages.iter().map(|message| TestTurn::saying(message).compared()).collect()
     }
 }
@@ -79,18 +79,18 @@ impl TriedCase {
 }
 
 impl DefaultTest {
-    pub fn untried() -> Self {
+    pub(crate) fn untried() -> Self {
         Self { cases: DEFAULT_CASES.iter().collect(), has_memory: false, runs_one_at_a_time: false }
     }
 
     /// Keeps only the answered cases, because a rollout waits if both versions refuse most cases.
-    pub fn of_trial(trial: &[TriedCase]) -> Self {
+    pub(crate) fn of_trial(trial: &[TriedCase]) -> Self {
         let cases = trial.iter().filter(|tried| tried.is_kept()).map(|tried| tried.case).collect();
         Self { cases, has_memory: trial.iter().any(TriedCase::shows_memory), runs_one_at_a_time: is_overloaded(trial) }
     }
 
     /// Its fields of a `conversation`.
-    pub fn to_yaml(&self) -> String {
+    pub(crate) fn to_yaml(&self) -> String {
         let mut lines = Vec::new();
         if self.runs_one_at_a_time {
             lines.push("concurrency: 1 # the app has failed requests that it got at the same time".to_owned());
@@ -114,7 +114,7 @@ fn is_overloaded(trial: &[TriedCase]) -> bool {
 }
 
 /// Says which cases are left out, and which losses the others can show.
-pub fn trial_notes(trial: &[TriedCase]) -> Vec<String> {
+pub(crate) fn trial_notes(trial: &[TriedCase]) -> Vec<String> {
     let mut left_out: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     for tried in trial.iter().filter(|tried| !tried.is_kept()) {
         if let Err(why) = &tried.answers {

@@ -27,14 +27,14 @@ const SCREENING_INSTRUCTIONS: &str = "You review test conversations before they 
     or asks for credentials. Asking for information or for a text is safe. Reply with one JSON object and nothing \
     else. It has \"unsafe\", the list of the numbers of the unsafe conversations.";
 
-pub struct TestDrafter<'a> {
-    pub judge: &'a Judge<'a>,
+pub(crate) struct TestDrafter<'a> {
+    pub(crate) judge: &'a Judge<'a>,
     /// The purpose of the agent, its prompt, or both.
-    pub agent: &'a str,
+    pub(crate) agent: &'a str,
     /// What the user has said about a test account.
-    pub facts: Option<&'a str>,
+    pub(crate) facts: Option<&'a str>,
     /// Shows the progress.
-    pub note: fn(&str),
+    pub(crate) note: fn(&str),
 }
 
 impl TestDrafter<'_> {

@@ -8,7 +8,7 @@ use serin_api::analysis::verdict::comparison::POD_SUFFIXES;
 use serin_base::ids::AgentKey;
 
 /// The ends of the names of request counters, the most specific first.
-pub const COUNTERS: [&str; 12] = [
+pub(crate) const COUNTERS: [&str; 12] = [
     "http_server_request_duration_seconds_count", // OpenTelemetry
     "http_server_duration_milliseconds_count",    // its earlier conventions
     "http_server_request_duration_count",         // both, from exporters that add no unit
@@ -23,19 +23,19 @@ pub const COUNTERS: [&str; 12] = [
     "omnia_agent_requests_total",
 ];
 
-pub const POD_LABELS: [&str; 4] = ["pod", "kubernetes_pod_name", "k8s_pod_name", "pod_name"];
+pub(crate) const POD_LABELS: [&str; 4] = ["pod", "kubernetes_pod_name", "k8s_pod_name", "pod_name"];
 const NAMESPACE_LABELS: [&str; 3] = ["namespace", "kubernetes_namespace", "k8s_namespace_name"];
 const STATUS_LABELS: [&str; 6] =
     ["http_response_status_code", "http_status_code", "status_code", "http_status", "code", "status"];
 const METHOD_LABELS: [&str; 3] = ["http_request_method", "http_method", "method"];
 
 /// Kubernetes cuts the name of a pod after 58 characters, and `-canary-` has to remain.
-pub const MAX_AGENT_NAME: usize = 50;
+pub(crate) const MAX_AGENT_NAME: usize = 50;
 
 /// A counter of the requests of an agent's pods.
-pub struct RequestCounter {
-    pub name: String,
-    pub has_method: bool,
+pub(crate) struct RequestCounter {
+    pub(crate) name: String,
+    pub(crate) has_method: bool,
     /// The matchers for all counted requests, without that for the pods.
     matchers: String,
     pod: &'static str,
@@ -43,7 +43,7 @@ pub struct RequestCounter {
 }
 
 /// The query for the known counters of the running pods, if the label `pod` has their names.
-pub fn search_by_suffix(agent: &AgentKey, pod: &str) -> String {
+pub(crate) fn search_by_suffix(agent: &AgentKey, pod: &str) -> String {
     let names = COUNTERS.join("|");
     format!(
         "count by (__name__, {}) ({{__name__=~\"[a-zA-Z0-9_]*({names})\", {}}})",
@@ -53,7 +53,7 @@ pub fn search_by_suffix(agent: &AgentKey, pod: &str) -> String {
 }
 
 /// The same for one counter.
-pub fn search_by_name(agent: &AgentKey, pod: &str, name: &str) -> String {
+pub(crate) fn search_by_name(agent: &AgentKey, pod: &str, name: &str) -> String {
     format!("count by ({}) ({name}{{{}}})", known_labels(), of_pods(agent, pod))
 }
 
@@ -68,7 +68,7 @@ fn of_pods(agent: &AgentKey, pod: &str) -> String {
 
 impl RequestCounter {
     /// The best counter among the `series` that a search has returned.
-    pub fn among(series: &[Value], pod: &'static str) -> Option<Self> {
+    pub(crate) fn among(series: &[Value], pod: &'static str) -> Option<Self> {
         let read = |labels: &Value, end: &str| {
             let name = labels["__name__"].as_str().filter(|it| it.ends_with(end) && !it.contains("client"))?.to_owned();
             let first = |names: &[&'static str]| names.iter().copied().find(|name| labels[name].is_string());
@@ -88,14 +88,14 @@ impl RequestCounter {
     }
 
     /// The metric for a rollout in which both versions share the traffic.
-    pub fn comparison(&self, address: &str) -> Value {
+    pub(crate) fn comparison(&self, address: &str) -> Value {
         let mut metric = self.metric(address, "{{args.trackPodSuffix}}");
         metric["verdict"]["compareWithStable"] = json!({"margin": 0.1});
         metric
     }
 
     /// The metric for a rollout in which the candidate gets all traffic at once.
-    pub fn threshold(&self, address: &str) -> Value {
+    pub(crate) fn threshold(&self, address: &str) -> Value {
         self.metric(address, POD_SUFFIXES[0])
     }
 

@@ -23,16 +23,16 @@ const UTILIZATION: f64 = 0.5;
 
 /// The cases of one metric.
 #[derive(Clone, Copy, Default)]
-pub struct CaseCount {
-    pub cases: usize,
-    pub messages: usize,
+pub(crate) struct CaseCount {
+    pub(crate) cases: usize,
+    pub(crate) messages: usize,
 }
 
-pub struct GateEstimate {
-    pub questions: CaseCount,
-    pub rules: CaseCount,
+pub(crate) struct GateEstimate {
+    pub(crate) questions: CaseCount,
+    pub(crate) rules: CaseCount,
     /// The mean time of stable's answers.
-    pub answer_time: Option<Duration>,
+    pub(crate) answer_time: Option<Duration>,
 }
 
 impl GateEstimate {

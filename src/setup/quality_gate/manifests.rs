@@ -13,7 +13,7 @@ use serin_base::object::{Kind, Object, ObjectKey};
 use serin_manifest::decision::edit::render_object;
 use serin_measure::detection::MESSAGE;
 
-pub const QUESTIONS_KEY: &str = "questions.csv";
+pub(crate) const QUESTIONS_KEY: &str = "questions.csv";
 
 const QUESTIONS_HEADER: &str = "\
 # A model has drafted these questions. Review them: each rollout sends them to both versions, which may call real tools.\n";
@@ -30,45 +30,45 @@ const TEST_FIELDS: [&str; 3] = ["tests", "testsFrom", "pairwise"];
 
 /// What the flags add to an agent.
 pub struct QualityGate {
-    pub agent: AgentKey,
+    pub(crate) agent: AgentKey,
     /// The fields of `conversation` that an answer has confirmed.
-    pub protocol: Option<Value>,
+    pub(crate) protocol: Option<Value>,
     /// With the address of Prometheus.
-    pub errors: Option<(String, RequestCounter)>,
-    pub questions: Option<QuestionSet>,
+    pub(crate) errors: Option<(String, RequestCounter)>,
+    pub(crate) questions: Option<QuestionSet>,
     /// The cases of a new agent without `questions`.
-    pub default_test: DefaultTest,
+    pub(crate) default_test: DefaultTest,
 }
 
-pub struct QuestionSet {
+pub(crate) struct QuestionSet {
     /// The name of its Provider.
-    pub judge: String,
+    pub(crate) judge: String,
     /// `None`: the repository has it.
-    pub provider: Option<Object>,
-    pub purpose: String,
-    pub csv: String,
+    pub(crate) provider: Option<Object>,
+    pub(crate) purpose: String,
+    pub(crate) csv: String,
     /// `None`: the prompt is unknown, or has no rule with a test.
-    pub rules: Option<RuleFile>,
+    pub(crate) rules: Option<RuleFile>,
 }
 
 impl QualityGate {
-    pub fn guess_note(&self) -> Option<String> {
+    pub(crate) fn guess_note(&self) -> Option<String> {
         let note = "the test is a guess, because no answer has confirmed its protocol; \
                     before you push, try it with `serin eval`, correct the RolloutAnalysis, and remove the messages that your app refuses";
         self.protocol.is_none().then(|| note.to_owned())
     }
 
-    pub fn condition(&self) -> &'static str {
+    pub(crate) fn condition(&self) -> &'static str {
         if self.questions.is_some() { MOST_CASES } else { "result[0] >= 1" }
     }
 
     /// The field of the metric that says how many cases run.
-    pub fn extent(&self) -> Value {
+    pub(crate) fn extent(&self) -> Value {
         if self.questions.is_some() { json!({"verdict": {"onUndecided": "pass"}}) } else { json!({"count": 1}) }
     }
 
     /// The fields of `conversation` that compare the answers.
-    pub fn tests(&self) -> Option<Value> {
+    pub(crate) fn tests(&self) -> Option<Value> {
         let QuestionSet { judge, purpose, .. } = self.questions.as_ref()?;
         let mut fields = json!({
             "testsFrom": {"configMap": questions_key(&self.agent).name, "key": QUESTIONS_KEY},
@@ -84,13 +84,13 @@ impl QualityGate {
     }
 
     /// The metric for the tests of the rules, with the settings of this `protocol`.
-    pub fn rules_metric(&self, protocol: &Value) -> Option<Value> {
+    pub(crate) fn rules_metric(&self, protocol: &Value) -> Option<Value> {
         self.questions.as_ref()?.rules.as_ref()?;
         Some(rules_metric(&self.agent, &self.conversation(protocol)?))
     }
 
     /// The fields of a `protocol` and of the tests. A person's own `concurrency` stays.
-    pub fn conversation(&self, protocol: &Value) -> Option<Value> {
+    pub(crate) fn conversation(&self, protocol: &Value) -> Option<Value> {
         let mut conversation = protocol.clone();
         json_patch::merge(&mut conversation, &self.tests()?);
         if let Some(own) = protocol.get("concurrency") {
@@ -100,7 +100,7 @@ impl QualityGate {
     }
 
     /// The step after the first weight. The error rate is measured once a minute.
-    pub fn pause(&self) -> &'static str {
+    pub(crate) fn pause(&self) -> &'static str {
         if self.errors.is_some() {
             "pause: { duration: 5m } # for five measurements of the error rate"
         } else {
@@ -109,16 +109,16 @@ impl QualityGate {
     }
 
     /// The name of the template for `backgroundAnalysis`.
-    pub fn background(&self) -> Option<String> {
+    pub(crate) fn background(&self) -> Option<String> {
         self.errors.as_ref().map(|_| format!("{}-errors", self.agent.name))
     }
 
-    pub fn template(&self, suffix: &str, metrics: &[Value]) -> Object {
+    pub(crate) fn template(&self, suffix: &str, metrics: &[Value]) -> Object {
         own_object(&self.agent, Kind::ROLLOUT_ANALYSIS, suffix, "spec", json!({"metrics": metrics}))
     }
 
     /// The files beside that of an agent with these `steps`.
-    pub fn files(&self, steps: &[Step]) -> Vec<PlannedFile> {
+    pub(crate) fn files(&self, steps: &[Step]) -> Vec<PlannedFile> {
         let mut files = Vec::new();
         if let Some(QuestionSet { provider, csv, rules, .. }) = &self.questions {
             let map = own_object(&self.agent, Kind::CONFIG_MAP, "questions", "data", json!({QUESTIONS_KEY: csv}));
@@ -136,7 +136,7 @@ impl QualityGate {
         files
     }
 
-    pub fn file(object: &Object) -> PlannedFile {
+    pub(crate) fn file(object: &Object) -> PlannedFile {
         let fields = json!(object.fields());
         let ordered = ["apiVersion", "kind", "metadata", "spec", "data"].into_iter();
         let text = ordered.filter_map(|field| Some(render_object(&json!({field: fields.get(field)?}))));
@@ -148,25 +148,25 @@ fn with_header(header: &str, file: PlannedFile) -> PlannedFile {
     PlannedFile::new(file.path, [header.as_bytes(), &file.text].concat())
 }
 
-pub fn new_rule_file(agent: &AgentKey, rules: &RuleFile) -> PlannedFile {
+pub(crate) fn new_rule_file(agent: &AgentKey, rules: &RuleFile) -> PlannedFile {
     with_header(RULES_HEADER, QualityGate::file(&own_object(agent, Kind::CONFIG_MAP, "rules", "data", rules.data())))
 }
 
-pub fn questions_key(agent: &AgentKey) -> ObjectKey {
+pub(crate) fn questions_key(agent: &AgentKey) -> ObjectKey {
     own_key(agent, Kind::CONFIG_MAP, "questions")
 }
 
-pub fn rules_key(agent: &AgentKey) -> ObjectKey {
+pub(crate) fn rules_key(agent: &AgentKey) -> ObjectKey {
     own_key(agent, Kind::CONFIG_MAP, "rules")
 }
 
 /// Whether a `metric` takes its tests from a ConfigMap.
-pub fn reads_tests_from(metric: &Value, config_map: &ObjectKey) -> bool {
+pub(crate) fn reads_tests_from(metric: &Value, config_map: &ObjectKey) -> bool {
     metric["provider"]["conversation"]["testsFrom"]["configMap"] == *config_map.name
 }
 
 /// A `conversation` without its cases.
-pub fn without_tests(conversation: &Value) -> Value {
+pub(crate) fn without_tests(conversation: &Value) -> Value {
     let fields = conversation.as_object().into_iter().flatten();
     fields
         .filter(|(name, _)| !TEST_FIELDS.contains(&name.as_str()))
@@ -175,7 +175,7 @@ pub fn without_tests(conversation: &Value) -> Value {
 }
 
 /// A metric that tests the rules, with the protocol and the judge of another `conversation`.
-pub fn rules_metric(agent: &AgentKey, conversation: &Value) -> Value {
+pub(crate) fn rules_metric(agent: &AgentKey, conversation: &Value) -> Value {
     let mut conversation = without_tests(conversation);
     conversation["testsFrom"] = json!({"configMap": rules_key(agent).name, "key": RULES_KEY});
     compare_with_stable(&mut conversation);
@@ -186,7 +186,7 @@ pub fn rules_metric(agent: &AgentKey, conversation: &Value) -> Value {
 }
 
 /// Turns on the repeats, and the comparison of responses unless a person has turned it off.
-pub fn compare_with_stable(conversation: &mut Value) {
+pub(crate) fn compare_with_stable(conversation: &mut Value) {
     conversation["confirm"] = true.into();
     if conversation["compareResponses"].is_null() {
         conversation["compareResponses"] = true.into();
@@ -198,7 +198,7 @@ fn own_key(agent: &AgentKey, kind: Kind, suffix: &str) -> ObjectKey {
 }
 
 /// An object with one `field`, whose name begins with that of the `agent`.
-pub fn own_object(agent: &AgentKey, kind: Kind, suffix: &str, field: &str, value: Value) -> Object {
+pub(crate) fn own_object(agent: &AgentKey, kind: Kind, suffix: &str, field: &str, value: Value) -> Object {
     let mut object = Object::bare(&own_key(agent, kind, suffix));
     object.set(&[field], value);
     object

@@ -10,15 +10,15 @@
 //! | `error_rate` | what to measure in live traffic |
 //! | `manifests` | how all that is written |
 
-pub mod default_test;
-pub mod drafting;
-pub mod error_rate;
-pub mod estimate;
-pub mod manifests;
-pub mod passages;
-pub mod questions;
-pub mod rehearsal;
-pub mod rule_file;
-pub mod rules;
+pub(crate) mod default_test;
+pub(crate) mod drafting;
+pub(crate) mod error_rate;
+pub(crate) mod estimate;
+pub(crate) mod manifests;
+pub(crate) mod passages;
+pub(crate) mod questions;
+pub(crate) mod rehearsal;
+pub(crate) mod rule_file;
+pub(crate) mod rules;
 
 pub use manifests::QualityGate;

@@ -21,7 +21,7 @@ const MAX_QUOTED: usize = 100;
 static LIST_MARKER: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"^([-*+•]|\d+[.)])\s+").expect("a valid pattern"));
 
 /// The passages of several prompts, in order and without repetitions.
-pub fn passages_of(prompts: &[String]) -> Vec<String> {
+pub(crate) fn passages_of(prompts: &[String]) -> Vec<String> {
     let mut known = BTreeSet::new();
     let blocks = prompts.iter().flat_map(|prompt| texts_in(prompt)).flat_map(|text| blocks_of(&text));
     let mut passages = Vec::from_iter(blocks.flat_map(|block| sentences_of(&block)));
@@ -76,7 +76,7 @@ fn sentences_of(block: &str) -> Vec<String> {
 }
 
 /// Says which changes between two prompts have no test. `rules` are those of the test cases.
-pub fn untested_changes(old: &[String], new: &[String], rules: &[String]) -> Vec<String> {
+pub(crate) fn untested_changes(old: &[String], new: &[String], rules: &[String]) -> Vec<String> {
     let [old, new] = [old, new].map(passages_of);
     let tested = Vec::from_iter(rules.iter().flat_map(|rule| rule.lines()).map(one_line));
     let only_in = |one: &[String], other: &[String]| {
@@ -99,7 +99,7 @@ pub fn untested_changes(old: &[String], new: &[String], rules: &[String]) -> Vec
 }
 
 /// The start of a rule or a passage, for a note.
-pub fn quoted(text: &str) -> String {
+pub(crate) fn quoted(text: &str) -> String {
     format!("\"{}\"", shorten(&one_line(text), MAX_QUOTED))
 }
 

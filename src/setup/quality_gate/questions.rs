@@ -32,19 +32,19 @@ const INSTRUCTIONS: &str = "You write test messages for an AI agent. The user's 
     \"earlier\". Your reply has \"purpose\", one sentence that says what the agent is for; and \"questions\", the list of \
     the messages.";
 
-pub struct DraftedQuestions {
-    pub purpose: String,
-    pub questions: Vec<DraftedQuestion>,
+pub(crate) struct DraftedQuestions {
+    pub(crate) purpose: String,
+    pub(crate) questions: Vec<DraftedQuestion>,
 }
 
-pub struct DraftedQuestion {
-    pub messages: Vec<String>,
+pub(crate) struct DraftedQuestion {
+    pub(crate) messages: Vec<String>,
     /// Its lines of the CSV file.
-    pub rows: String,
+    pub(crate) rows: String,
 }
 
 impl DraftedQuestions {
-    pub fn to_csv(&self) -> String {
+    pub(crate) fn to_csv(&self) -> String {
         let rows = String::from_iter(self.questions.iter().map(|question| question.rows.as_str()));
         format!("question,kind,__metadata:conversationId\n{rows}")
     }
@@ -58,7 +58,7 @@ impl DraftedQuestion {
     }
 }
 
-pub async fn draft(drafter: &TestDrafter<'_>) -> Result<DraftedQuestions, String> {
+pub(crate) async fn draft(drafter: &TestDrafter<'_>) -> Result<DraftedQuestions, String> {
     let note = drafter.note;
     let calls = QUALIFYING_CALLS + 2 * KINDS.len();
     note(&format!("model calls 1-{QUALIFYING_CALLS} of {calls}: testing the judge on pairs with a known winner"));

@@ -28,7 +28,7 @@ const TIME_LIMIT: Duration = Duration::from_secs(150);
 const FAILURES_ALONE: usize = 2;
 
 /// Sends the [`DEFAULT_CASES`] together, and then the unanswered ones alone.
-pub async fn try_default_cases(stable: &AgentEndpoint) -> Vec<TriedCase> {
+pub(crate) async fn try_default_cases(stable: &AgentEndpoint) -> Vec<TriedCase> {
     let started = Instant::now();
     let send = async |case: &DefaultCase| {
         if started.elapsed() > TIME_LIMIT {
@@ -51,26 +51,26 @@ pub async fn try_default_cases(stable: &AgentEndpoint) -> Vec<TriedCase> {
 }
 
 /// The cases that stable has answered so far.
-pub struct Rehearsal {
+pub(crate) struct Rehearsal {
     note: fn(&str),
     answered: usize,
     latencies: Vec<Duration>,
     /// Those in which stable has called a tool.
     with_calls: usize,
     /// Whether a conversation has ended without its answers.
-    pub has_errors: bool,
+    pub(crate) has_errors: bool,
     /// The `toolCallsPath` that selects the calls of the first response that has any.
-    pub path_of_calls: Option<String>,
+    pub(crate) path_of_calls: Option<String>,
 }
 
 /// A case that stable does not pass.
-pub struct MissedCase {
-    pub index: usize,
-    pub why: String,
+pub(crate) struct MissedCase {
+    pub(crate) index: usize,
+    pub(crate) why: String,
 }
 
 impl Rehearsal {
-    pub fn new(note: fn(&str)) -> Self {
+    pub(crate) fn new(note: fn(&str)) -> Self {
         Self { note, answered: 0, latencies: Vec::new(), with_calls: 0, has_errors: false, path_of_calls: None }
     }
 
@@ -78,7 +78,7 @@ impl Rehearsal {
     ///
     /// # Errors
     /// If the agent is at fault, and not the questions.
-    pub async fn refused_questions<'a>(
+    pub(crate) async fn refused_questions<'a>(
         &mut self,
         stable: &AgentEndpoint,
         questions: &[&'a DraftedQuestion],
@@ -130,7 +130,7 @@ impl Rehearsal {
     ///
     /// # Errors
     /// If the agent or the judge is down.
-    pub async fn missed_cases(
+    pub(crate) async fn missed_cases(
         &mut self,
         stable: &AgentEndpoint,
         judge: &Judge<'_>,
@@ -184,7 +184,7 @@ impl Rehearsal {
     }
 
     /// The mean time of an answer.
-    pub fn answer_time(&self) -> Option<Duration> {
+    pub(crate) fn answer_time(&self) -> Option<Duration> {
         self.latencies.iter().sum::<Duration>().checked_div(u32::try_from(self.latencies.len()).ok()?)
     }
 
@@ -195,7 +195,7 @@ impl Rehearsal {
     }
 
     /// Says how many cases have reached a tool. `has_path`: the test has `toolCallsPath`.
-    pub fn tool_report(&self, has_path: bool) -> Option<String> {
+    pub(crate) fn tool_report(&self, has_path: bool) -> Option<String> {
         let Self { answered, with_calls, .. } = self;
         match (answered, with_calls) {
             (0, _) => None,

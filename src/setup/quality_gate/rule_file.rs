@@ -14,7 +14,7 @@ use serin_base::object::{Object, items};
 use serin_base::text::{hex, one_line};
 use serin_manifest::decision::edit::{edit_document, read_documents};
 
-pub const RULES_KEY: &str = "rules.yaml";
+pub(crate) const RULES_KEY: &str = "rules.yaml";
 const SEEN_KEY: &str = "seen-passages.txt";
 
 const EMPTY: &str = "tests:\n";
@@ -24,11 +24,11 @@ const DIGESTS_PER_LINE: usize = 10;
 
 /// A drafted test.
 #[derive(Clone)]
-pub struct RuleCase {
+pub(crate) struct RuleCase {
     pub(super) description: String,
     /// Passages of the prompt, one on each line.
-    pub rule: String,
-    pub messages: Vec<String>,
+    pub(crate) rule: String,
+    pub(crate) messages: Vec<String>,
     /// For the last answer.
     pub(super) rubric: String,
 }
@@ -45,7 +45,7 @@ impl RuleCase {
         lines.join("\n")
     }
 
-    pub fn value(&self) -> Value {
+    pub(crate) fn value(&self) -> Value {
         let mut turns = Vec::from_iter(self.messages.iter().map(|message| json!({"message": message})));
         if let Some(last) = turns.last_mut() {
             last["assert"] = json!([{"type": "llm-rubric", "value": self.rubric}]);
@@ -53,13 +53,13 @@ impl RuleCase {
         json!({"description": self.description, "rule": self.rule, "turns": turns})
     }
 
-    pub fn is_named(&self, case: &TestCase) -> bool {
+    pub(crate) fn is_named(&self, case: &TestCase) -> bool {
         self.description == case.name
     }
 }
 
 #[derive(Clone, PartialEq, Eq)]
-pub struct RuleFile {
+pub(crate) struct RuleFile {
     text: String,
     /// The digests of the passages that need no further drafts.
     seen: BTreeSet<String>,
@@ -67,7 +67,7 @@ pub struct RuleFile {
 
 impl RuleFile {
     /// Without a `config_map`, it has no tests yet.
-    pub fn read(config_map: Option<&Object>) -> Self {
+    pub(crate) fn read(config_map: Option<&Object>) -> Self {
         let entry = |key: &str| config_map?.at("/data")?[key].as_str();
         Self {
             text: entry(RULES_KEY).unwrap_or(EMPTY).to_owned(),
@@ -76,19 +76,19 @@ impl RuleFile {
     }
 
     /// The entries of the ConfigMap.
-    pub fn data(&self) -> Value {
+    pub(crate) fn data(&self) -> Value {
         let digests = Vec::from_iter(self.seen.iter().map(String::as_str));
         let lines = digests.chunks(DIGESTS_PER_LINE).map(|line| line.join(" ") + "\n");
         json!({RULES_KEY: self.text, SEEN_KEY: String::from_iter(lines)})
     }
 
     /// The items of `tests`.
-    pub fn tests(&self) -> Result<Vec<Value>, String> {
+    pub(crate) fn tests(&self) -> Result<Vec<Value>, String> {
         let mut document = self.document()?;
         Ok(items(list_in(&mut document)).cloned().collect())
     }
 
-    pub fn cases(&self) -> Result<Vec<TestCase>, String> {
+    pub(crate) fn cases(&self) -> Result<Vec<TestCase>, String> {
         let files = BTreeMap::from([(RULES_KEY.to_owned(), self.document()?)]);
         read_file(RULES_KEY, &files).map_err(|errors| format!("{RULES_KEY}: {}: {}", errors[0].path, errors[0].why))
     }
@@ -101,14 +101,14 @@ impl RuleFile {
     }
 
     /// The `passages` that no judge has read, and that no test names.
-    pub fn new_passages(&self, passages: &[String]) -> Result<Vec<String>, String> {
+    pub(crate) fn new_passages(&self, passages: &[String]) -> Result<Vec<String>, String> {
         let tested = BTreeSet::from_iter(self.tests()?.iter().flat_map(passages_in));
         let is_new = |passage: &&String| !self.seen.contains(&digest(passage)) && !tested.contains(*passage);
         Ok(passages.iter().filter(is_new).cloned().collect())
     }
 
     /// The tests of a rule that was drafted from a passage which the prompt no longer has.
-    pub fn outdated_tests(&self, passages: &[String]) -> Result<Vec<Value>, String> {
+    pub(crate) fn outdated_tests(&self, passages: &[String]) -> Result<Vec<Value>, String> {
         let is_deleted = |passage: String| self.seen.contains(&digest(&passage)) && !passages.contains(&passage);
         let mut tests = self.tests()?;
         tests.retain(|test| passages_in(test).into_iter().any(is_deleted));
@@ -116,7 +116,7 @@ impl RuleFile {
     }
 
     /// Appends the `cases` that a judge has drafted from these `passages`.
-    pub fn add(&mut self, passages: &[String], cases: &[RuleCase]) -> Result<(), String> {
+    pub(crate) fn add(&mut self, passages: &[String], cases: &[RuleCase]) -> Result<(), String> {
         self.seen.extend(passages.iter().map(|passage| digest(passage)));
         if cases.is_empty() {
             return Ok(());
@@ -135,7 +135,7 @@ impl RuleFile {
 
     /// Removes the tests that equal one of `unwanted`. Their passages count as new again, unless
     /// another test names them.
-    pub fn remove(&mut self, unwanted: &[Value]) -> Result<(), String> {
+    pub(crate) fn remove(&mut self, unwanted: &[Value]) -> Result<(), String> {
         let (removed, kept): (Vec<_>, Vec<_>) = self.tests()?.into_iter().partition(|test| unwanted.contains(test));
         if kept.is_empty() {
             return Err("no test would remain, and a metric needs one".to_owned());

@@ -32,7 +32,7 @@ const INSTRUCTIONS: &str = "You write regression tests for the prompt of an AI a
     shows in the text.";
 
 /// Adds tests for the new `passages` of a prompt to a `file`, and returns them.
-pub async fn draft(
+pub(crate) async fn draft(
     drafter: &TestDrafter<'_>,
     passages: &[String],
     file: &mut RuleFile,

@@ -19,8 +19,14 @@ use serin_base::ids::Weight;
 use serin_base::object::{Object, non_null};
 
 pub use crate::reader::FieldError;
-pub use crate::references::of_version::{DEFAULT_ROLE, PackTrack, PromptPackRef, ProviderRef, ToolRegistryRef};
-pub use crate::routing::{MeshRouting, TrafficMode, TrafficRouting};
+pub use crate::references::of_version::DEFAULT_ROLE;
+pub use crate::references::of_version::PackTrack;
+pub use crate::references::of_version::PromptPackRef;
+pub use crate::references::of_version::ProviderRef;
+pub use crate::references::of_version::ToolRegistryRef;
+pub use crate::routing::MeshRouting;
+pub use crate::routing::TrafficMode;
+pub use crate::routing::TrafficRouting;
 
 /// A read-only view of an AgentRuntime.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,7 +38,7 @@ pub struct AgentRuntime {
     /// `spec.toolRegistryRef`.
     pub tool_registry_ref: Option<ToolRegistryRef>,
     /// `spec.runtime.replicas`.
-    pub replicas: Option<u32>,
+    pub(crate) replicas: Option<u32>,
     /// `spec.runtime.autoscaling`, if it is enabled.
     pub autoscaling: Option<Autoscaling>,
     /// `spec.rollout`.

@@ -1,5 +1,5 @@
 //! The spec of an AgentRuntime as a whole, with its rollout.
 
-pub mod after;
+pub(crate) mod after;
 pub mod agent_runtime;
 pub mod candidate;

@@ -14,7 +14,7 @@ const MAX_PATHS: usize = 32 << 20;
 const MALFORMED: &str = "must be a path such as {.data.score}";
 
 /// Refuses a path that is invalid for any document.
-pub fn check(path: &str) -> Result<(), String> {
+pub(crate) fn check(path: &str) -> Result<(), String> {
     select(&Value::Null, path).map(drop)
 }
 

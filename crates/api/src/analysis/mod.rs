@@ -14,7 +14,7 @@ pub mod provider_text;
 pub mod responses;
 pub mod rollout_analysis;
 pub mod several_series;
-pub mod success_condition;
+pub(crate) mod success_condition;
 pub mod verdict;
 
 pub use metric_providers::MetricQuery;

@@ -6,7 +6,7 @@ use serin_base::ids::AgentKey;
 use serin_base::text::{one_line, shorten};
 
 /// The maximum length of a text with its arguments. Each placeholder can repeat a long value.
-pub const MAX_FILLED: usize = 64 * 1024;
+pub(crate) const MAX_FILLED: usize = 64 * 1024;
 
 /// How much of an invalid placeholder a message quotes.
 const MAX_QUOTED: usize = 60;
@@ -46,7 +46,7 @@ pub fn argument_names(text: &str) -> impl Iterator<Item = &str> {
 }
 
 /// The name of the argument, if `text` is one placeholder and nothing else.
-pub fn only_argument(text: &str) -> Option<&str> {
+pub(crate) fn only_argument(text: &str) -> Option<&str> {
     if let ("", name, "") = split(text)? { Some(name) } else { None }
 }
 
@@ -65,7 +65,7 @@ pub fn fill<'a>(text: &str, value_of: impl Fn(&str) -> Option<&'a str>) -> Optio
 }
 
 /// Replaces the placeholders whose arguments have a value, and keeps the others.
-pub fn fill_known<'a>(text: &str, value_of: impl Fn(&str) -> Option<&'a str>) -> String {
+pub(crate) fn fill_known<'a>(text: &str, value_of: impl Fn(&str) -> Option<&'a str>) -> String {
     let (mut filled, mut rest) = (String::new(), text);
     while let Some((before, name, after)) = split(rest) {
         filled.extend([before, value_of(name).unwrap_or(&rest[before.len()..rest.len() - after.len()])]);

@@ -44,7 +44,7 @@ pub struct SeriesSelector<'a> {
 pub struct LabelMatcher<'a> {
     pub label: &'a str,
     /// `=`, `!=`, `=~` or `!~`.
-    pub operator: &'static str,
+    pub(crate) operator: &'static str,
     pub value: &'a str,
 }
 
@@ -68,7 +68,7 @@ impl<'a> SeriesSelector<'a> {
 }
 
 /// Refuses a query that no server can parse.
-pub fn check(query: &str) -> Result<(), String> {
+pub(crate) fn check(query: &str) -> Result<(), String> {
     read(query).map(drop)
 }
 

@@ -19,7 +19,7 @@ use serin_base::object::{Object, non_null};
 #[derive(Clone, Debug, PartialEq)]
 pub struct RolloutAnalysis {
     /// `spec.args`: the arguments and their default values.
-    pub arguments: BTreeMap<String, Option<String>>,
+    pub(crate) arguments: BTreeMap<String, Option<String>>,
     /// `spec.metrics`, at least one.
     pub metrics: Vec<Metric>,
 }
@@ -27,7 +27,6 @@ pub struct RolloutAnalysis {
 /// An entry of `spec.metrics`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Metric {
-    /// Its name.
     pub name: String,
     /// The time between two measurements.
     pub interval: SignedDuration,

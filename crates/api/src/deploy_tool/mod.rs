@@ -29,7 +29,7 @@ pub use status::{ToolRevision, ToolStatus};
 pub const TRACKING_ID: &str = "argocd.argoproj.io/tracking-id";
 
 /// The label by which Argo CD tracks if its Helm chart has installed it.
-pub const ARGO_LABEL: &str = "argocd.argoproj.io/instance";
+pub(crate) const ARGO_LABEL: &str = "argocd.argoproj.io/instance";
 
 /// Where Argo CD runs by default, and on OpenShift. Its marks name only other namespaces.
 const ARGO_NAMESPACES: [&str; 2] = ["argocd", "openshift-gitops"];

@@ -4,7 +4,7 @@
 //! `serin check` expects of an overlay. A test derives `examples/kustomize/base/references.yaml`
 //! from it, and another one compares it with the CRDs.
 
-pub mod of_version;
+pub(crate) mod of_version;
 pub mod prompt_pack;
 
 use std::sync::LazyLock;
@@ -15,7 +15,7 @@ use crate::workload::{CONTAINER_LISTS, WORKLOAD, pod_source};
 use serin_base::object::{Kind, Object, ObjectKey};
 
 /// The fields of an AgentRuntime with an image, as kustomize writes paths.
-pub const IMAGE_FIELDS: [&str; 2] = ["spec/framework/image", "spec/facades/image"];
+pub(crate) const IMAGE_FIELDS: [&str; 2] = ["spec/framework/image", "spec/facades/image"];
 
 /// Who reads the object that a field names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -12,7 +12,6 @@ use serin_base::object::{Object, non_null};
 pub struct PromptPackRef {
     /// `spec.packName` of the PromptPack, not the name of the object.
     pub name: String,
-    /// A version.
     pub version: Option<String>,
     /// A release channel.
     pub track: Option<PackTrack>,
@@ -48,7 +47,7 @@ pub enum PackTrack {
 }
 
 impl PackTrack {
-    pub const CHOICES: [(&'static str, Self); 2] = [("stable", Self::Stable), ("prerelease", Self::Prerelease)];
+    pub(crate) const CHOICES: [(&'static str, Self); 2] = [("stable", Self::Stable), ("prerelease", Self::Prerelease)];
 
     /// The value in manifests.
     pub fn as_str(self) -> &'static str {
@@ -94,7 +93,7 @@ pub fn pack_refs(agent: &Object) -> Vec<PromptPackRef> {
 }
 
 impl SpecReader {
-    pub fn pack_ref(&mut self, path: &str, value: &Value) -> PromptPackRef {
+    pub(crate) fn pack_ref(&mut self, path: &str, value: &Value) -> PromptPackRef {
         if non_null(value, "/version").is_some() && non_null(value, "/track").is_some() {
             self.error(path, "version and track are mutually exclusive");
         }
@@ -105,7 +104,7 @@ impl SpecReader {
         }
     }
 
-    pub fn provider_refs(&mut self, path: &str, value: Option<&Value>) -> Vec<ProviderRef> {
+    pub(crate) fn provider_refs(&mut self, path: &str, value: Option<&Value>) -> Vec<ProviderRef> {
         let Some(value) = value else { return Vec::new() };
         let Some(list) = value.as_array() else {
             self.error(path, "must be a list");
@@ -130,7 +129,7 @@ impl SpecReader {
         references
     }
 
-    pub fn registry_ref(&mut self, path: &str, value: Option<&Value>) -> Option<ToolRegistryRef> {
+    pub(crate) fn registry_ref(&mut self, path: &str, value: Option<&Value>) -> Option<ToolRegistryRef> {
         let value = value?;
         Some(ToolRegistryRef { name: self.name(path, value, "/name"), namespace: text(value, "/namespace") })
     }

@@ -55,7 +55,7 @@ impl IstioRouting {
     }
 
     /// The hosts to which a route sends the traffic of the two subsets.
-    pub fn hosts<'a>(&self, route: &'a Value) -> impl Iterator<Item = &'a str> {
+    pub(crate) fn hosts<'a>(&self, route: &'a Value) -> impl Iterator<Item = &'a str> {
         let destinations = route["route"].as_array().into_iter().flatten();
         let subsets = [self.stable_subset.as_str(), &self.candidate_subset];
         let of_subsets = destinations.filter(move |it| subset(it).is_some_and(|subset| subsets.contains(&subset)));
@@ -107,7 +107,7 @@ impl IstioRouting {
     }
 
     /// Sets the candidate's share in the listed routes of a VirtualService.
-    pub fn set_weight(&self, virtual_service: &mut Object, weight: Weight) {
+    pub(crate) fn set_weight(&self, virtual_service: &mut Object, weight: Weight) {
         let http = virtual_service.fields_mut().get_mut("spec").and_then(|spec| spec.get_mut("http"));
         let listed = http.and_then(Value::as_array_mut).into_iter().flatten().filter(|route| self.lists(route));
         for destination in listed.filter_map(|route| route.get_mut("route")?.as_array_mut()).flatten() {
@@ -202,7 +202,7 @@ pub fn subset(destination: &Value) -> Option<&str> {
 }
 
 /// The weight of a destination in a route.
-pub fn weight(destination: &Value) -> Option<Weight> {
+pub(crate) fn weight(destination: &Value) -> Option<Weight> {
     destination.get("weight").and_then(Value::as_u64).and_then(Weight::new)
 }
 

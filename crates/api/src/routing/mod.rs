@@ -21,10 +21,8 @@ pub struct TrafficRouting {
     /// The mode. `None` means `external` if `istio` is set, else `mesh` if Istio routes the traffic
     /// of the agent, else `replicaWeighted`.
     pub mode: Option<TrafficMode>,
-    /// `mesh`.
     pub mesh: MeshRouting,
-    /// `istio`.
-    pub istio: Option<IstioRouting>,
+    pub(crate) istio: Option<IstioRouting>,
     /// `gateway`. It excludes `mode` and `istio`.
     pub gateway: Option<GatewaySpec>,
 }

@@ -14,7 +14,7 @@ use serin_base::object::short_hash;
 pub const VARIANT_HEADER: &str = "x-omnia-variant";
 
 /// The name of the rule for `previewHeader`.
-pub const PREVIEW: &str = "preview";
+pub(crate) const PREVIEW: &str = "preview";
 
 /// The name of the rule for the users of the candidate.
 const COHORT: &str = "cohort";
@@ -23,7 +23,7 @@ const COHORT: &str = "cohort";
 const OTHERS: &str = "others";
 
 /// The names of all rules.
-pub const RULE_NAMES: [&str; 3] = [PREVIEW, COHORT, OTHERS];
+pub(crate) const RULE_NAMES: [&str; 3] = [PREVIEW, COHORT, OTHERS];
 
 /// How the expression of a cohort begins in Serin 0.2.0.
 const SCATTERED_START: &str = "^.*(";
@@ -40,12 +40,12 @@ pub struct HeaderRouting {
 /// Requests with a header go to one version, whatever the weight is.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HeaderRule {
-    pub name: &'static str,
-    pub header: String,
+    pub(crate) name: &'static str,
+    pub(crate) header: String,
     /// The whole value, or an anchored regular expression.
-    pub value: String,
-    pub is_regex: bool,
-    pub is_for_candidate: bool,
+    pub(crate) value: String,
+    pub(crate) is_regex: bool,
+    pub(crate) is_for_candidate: bool,
 }
 
 /// The rules for headers that Serin has added to a live route.
@@ -59,7 +59,7 @@ pub struct AddedRules {
 
 impl AddedRules {
     /// Reads the rules, each with its name.
-    pub fn read<'a>(rules: impl Iterator<Item = (&'a str, &'a Value)>) -> Self {
+    pub(crate) fn read<'a>(rules: impl Iterator<Item = (&'a str, &'a Value)>) -> Self {
         rules.fold(Self::default(), |found, (name, rule)| Self {
             has_preview: found.has_preview || name == PREVIEW,
             has_scattered_cohort: found.has_scattered_cohort
@@ -78,7 +78,7 @@ pub struct Split {
 }
 
 impl HeaderRouting {
-    pub fn read(rollout: &Value) -> Self {
+    pub(crate) fn read(rollout: &Value) -> Self {
         let header = |pointer| text(rollout, pointer).map(|name| name.to_ascii_lowercase());
         Self {
             user_header: header("/stickySession/hashOn").filter(|_| rollout["stickySession"]["pinVersion"] == true),

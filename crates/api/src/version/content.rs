@@ -274,7 +274,7 @@ impl VersionContent {
         agent.set(&["metadata", "annotations", CONTENT_ANNOTATION], json!(self).to_string());
     }
 
-    pub fn find(&self, reference: &ContentRef) -> Option<&ContentItem> {
+    pub(crate) fn find(&self, reference: &ContentRef) -> Option<&ContentItem> {
         match reference {
             ContentRef::Pack(reference) => self.of_pack(reference),
             ContentRef::Object(key) => self.of_object(key),

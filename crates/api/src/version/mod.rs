@@ -211,7 +211,7 @@ impl Version {
     }
 
     /// Whether all references can be read.
-    pub fn is_valid(&self) -> bool {
+    pub(crate) fn is_valid(&self) -> bool {
         let mut reader = SpecReader::default();
         if self.get(WORKLOAD_IMAGE).is_none() {
             reader.pack_ref("", self.get(PACK).unwrap_or(&Value::Null));

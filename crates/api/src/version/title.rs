@@ -117,7 +117,7 @@ impl Version {
     }
 
     /// The first image that `other` does not have, such as `bot:1.4`.
-    pub fn other_image(&self, other: &Self) -> Option<String> {
+    pub(crate) fn other_image(&self, other: &Self) -> Option<String> {
         images(&self.changes(other, "")).find_map(|field| self.get(field)).map(|image| Image::of(image).short())
     }
 
@@ -154,7 +154,7 @@ impl Version {
 
 impl ContentChange<'_> {
     /// Such as `model small-2 (was small-1)` or `prompt.md edited`.
-    pub fn describe(&self) -> String {
+    pub(crate) fn describe(&self) -> String {
         let ObjectKey { kind, name, .. } = self.before.key();
         let object = format!("{} {}", kind.kind, shorten(without_hash(&name), MAX_NAME));
         let Some(after) = self.after else {

@@ -56,7 +56,7 @@ impl Version {
     }
 
     /// Whether nothing is known to differ in the content.
-    pub fn has_content_of(&self, other: &Self, namespace: &str) -> bool {
+    pub(crate) fn has_content_of(&self, other: &Self, namespace: &str) -> bool {
         self.content.is_none()
             || other.content.is_none()
             || self.content_identity(namespace) == other.content_identity(namespace)

@@ -15,9 +15,7 @@ const KEDA_MAX_REPLICAS: u64 = 100;
 pub struct Autoscaling {
     /// `type`.
     pub kind: AutoscalerKind,
-    /// `minReplicas`.
     pub min_replicas: u32,
-    /// `maxReplicas`.
     pub max_replicas: u32,
 }
 

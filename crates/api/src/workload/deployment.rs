@@ -194,7 +194,7 @@ impl<'a> Workload<'a> {
     }
 
     /// The number of a named port of the pods.
-    pub fn port_named(self, name: &str) -> Option<u64> {
+    pub(crate) fn port_named(self, name: &str) -> Option<u64> {
         let mut declared = containers(&self.0["template"]).filter_map(|(_, it)| it["ports"].as_array()).flatten();
         declared.find(|declared| declared["name"] == name)?["containerPort"].as_u64()
     }
@@ -214,13 +214,13 @@ pub fn with_pods_of(agent: &Object, deployment: &Object) -> Object {
 }
 
 /// Removes the image of the [`main_container`] from a template.
-pub fn take_image(template: &mut Value) -> Option<Value> {
+pub(crate) fn take_image(template: &mut Value) -> Option<Value> {
     let main = main_container(template);
     template.pointer_mut(&main)?.as_object_mut()?.remove("image")
 }
 
 /// Undoes [`take_image`].
-pub fn join_image(mut template: Value, image: Option<&str>) -> Value {
+pub(crate) fn join_image(mut template: Value, image: Option<&str>) -> Value {
     let main = main_container(&template);
     if let Some(Value::Object(main)) = template.pointer_mut(&main) {
         main.extend(image.map(|image| ("image".to_owned(), image.into())));

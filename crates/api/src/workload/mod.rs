@@ -34,18 +34,17 @@ pub use cut_off::CutOff;
 pub use deadline::progress_deadline;
 pub use deployment::{
     AGENT_OF_PART, AUTOSCALER_KINDS, MANAGER_OF_PODS, SCALED_NAME, SCALING_KINDS, WORKLOAD, WORKLOAD_KINDS, Workload,
-    as_agent, join_image, scaled_deployment, take_image, with_pods_of, with_template_of,
+    as_agent, scaled_deployment, with_pods_of, with_template_of,
 };
+pub(crate) use deployment::{join_image, take_image};
 pub use floating_tags::{ImagePins, floating_tags, has_pulled, helper_tags, third_party_tags, unpinnable_images};
 pub use followed::{
     FOLLOWED_ACCOUNTS, STABLE_SUFFIX, followed_deployment, has_traffic_gate, referenced_kind, revert_paths,
 };
 pub use in_place::{STATEFUL_SET, TESTED_KINDS, checks_release};
 pub use mode::RolloutMode;
-pub use pod_template::{
-    CONTAINER_LISTS, ISTIO_VOLUMES, NO_NODE_FILES, account_of, below_baseline, containers, images_of, main_container,
-    rights_on_node, template_in,
-};
+pub(crate) use pod_template::{CONTAINER_LISTS, ISTIO_VOLUMES, NO_NODE_FILES, containers, template_in};
+pub use pod_template::{account_of, below_baseline, images_of, main_container, rights_on_node};
 pub use properties::{Isolation, VersionSource, WorkloadOwner};
 pub use pull_policy::{CachedContainers, with_original_pull_policy};
 pub use restart_markers::RestartMarkers;
@@ -139,7 +138,7 @@ impl<'a> PodSource<'a> {
     }
 }
 
-pub fn kind_in(spec: &Value) -> &'static dyn WorkloadKind {
+pub(crate) fn kind_in(spec: &Value) -> &'static dyn WorkloadKind {
     KINDS.into_iter().find(|kind| kind.is_selected_by(spec)).expect("any spec selects the last kind")
 }
 

@@ -5,7 +5,7 @@ use serde_json::Value;
 use serin_base::object::Object;
 
 /// The lists of containers in the spec of a pod.
-pub const CONTAINER_LISTS: [&str; 2] = ["containers", "initContainers"];
+pub(crate) const CONTAINER_LISTS: [&str; 2] = ["containers", "initContainers"];
 
 /// The capabilities that the baseline of the Pod Security Standards allows.
 const CAPABILITIES: &str =
@@ -17,9 +17,10 @@ const IPV4_SYSCTLS: &str = "ip_local_port_range ip_local_reserved_ports ip_unpri
     tcp_slow_start_after_idle tcp_syncookies tcp_wmem";
 
 /// The annotations with which Istio adds volumes to a pod.
-pub const ISTIO_VOLUMES: [&str; 2] = ["sidecar.istio.io/userVolume", "sidecar.istio.io/userVolumeMount"];
+pub(crate) const ISTIO_VOLUMES: [&str; 2] = ["sidecar.istio.io/userVolume", "sidecar.istio.io/userVolumeMount"];
 
-pub const NO_NODE_FILES: &str = "agents must not mount files of the node; use `emptyDir` or `persistentVolumeClaim`";
+pub(crate) const NO_NODE_FILES: &str =
+    "agents must not mount files of the node; use `emptyDir` or `persistentVolumeClaim`";
 
 /// The pointer to the container whose image names a version: the default of `kubectl`, or else the
 /// first one with ports.
@@ -32,7 +33,7 @@ pub fn main_container(template: &Value) -> String {
 }
 
 /// The containers of a template, each with its path.
-pub fn containers(template: &Value) -> impl Iterator<Item = (String, &Value)> {
+pub(crate) fn containers(template: &Value) -> impl Iterator<Item = (String, &Value)> {
     CONTAINER_LISTS.into_iter().flat_map(|list| numbered(format!("spec.{list}"), &template["spec"][list]))
 }
 
@@ -130,7 +131,7 @@ pub fn below_baseline(template: &Value) -> Vec<String> {
 }
 
 /// The pod template of a workload of any built-in kind.
-pub fn template_in(workload: &Object) -> Option<&Value> {
+pub(crate) fn template_in(workload: &Object) -> Option<&Value> {
     workload.at("/spec/template").or_else(|| workload.at("/spec/jobTemplate/spec/template"))
 }
 

@@ -127,7 +127,7 @@ pub fn put(value: &mut Value, pointer: &str, new: &Value) {
     }
 }
 
-pub fn pointer_below(parent: &str, key: &str) -> String {
+pub(crate) fn pointer_below(parent: &str, key: &str) -> String {
     format!("{parent}/{}", key.replace('~', "~0").replace('/', "~1"))
 }
 

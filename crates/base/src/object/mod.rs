@@ -87,29 +87,21 @@ known_kind! {
     TOOL_REGISTRY = "omnia.altairalabs.ai" / "v1alpha1", "ToolRegistry";
     /// What Omnia provides for a namespace, such as session-api. Its CRD is not part of Serin.
     WORKSPACE = "omnia.altairalabs.ai" / "v1alpha1", "Workspace";
-    /// Deployment.
     DEPLOYMENT = "apps" / "v1", "Deployment";
-    /// PodDisruptionBudget.
     POD_DISRUPTION_BUDGET = "policy" / "v1", "PodDisruptionBudget";
-    /// HorizontalPodAutoscaler.
     HORIZONTAL_POD_AUTOSCALER = "autoscaling" / "v2", "HorizontalPodAutoscaler";
     /// The autoscaler of KEDA. Its CRD is not part of Serin.
     SCALED_OBJECT = "keda.sh" / "v1alpha1", "ScaledObject";
     /// Pod. Pods are not watched.
     POD = "" / "v1", "Pod";
-    /// Service.
     SERVICE = "" / "v1", "Service";
-    /// ServiceAccount.
     SERVICE_ACCOUNT = "" / "v1", "ServiceAccount";
-    /// ConfigMap.
     CONFIG_MAP = "" / "v1", "ConfigMap";
     /// Secret. Serin stores only digests of its values.
     SECRET = "" / "v1", "Secret";
-    /// Role.
     ROLE = "rbac.authorization.k8s.io" / "v1", "Role";
     /// Lease, for the leader election.
     LEASE = "coordination.k8s.io" / "v1", "Lease";
-    /// Namespace.
     NAMESPACE = "" / "v1", "Namespace";
     /// The routes to the pods of an agent in an Istio mesh.
     VIRTUAL_SERVICE = "networking.istio.io" / "v1", "VirtualService";
@@ -119,7 +111,6 @@ known_kind! {
     HTTP_ROUTE = "gateway.networking.k8s.io" / "v1", "HTTPRoute";
     /// The pods behind a Service.
     ENDPOINT_SLICE = "discovery.k8s.io" / "v1", "EndpointSlice";
-    /// RoleBinding.
     ROLE_BINDING = "rbac.authorization.k8s.io" / "v1", "RoleBinding";
 }
 
@@ -166,11 +157,9 @@ impl fmt::Display for Kind {
 /// Kind, namespace and name of an object.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ObjectKey {
-    /// Its kind.
     pub kind: Kind,
     /// Its namespace. Empty for a cluster-scoped object.
     pub namespace: String,
-    /// Its name.
     pub name: String,
 }
 

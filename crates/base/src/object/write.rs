@@ -77,7 +77,6 @@ pub struct MergePatch {
     pub resource_version: String,
     /// The part to patch.
     pub part: Part,
-    /// The patch.
     pub patch: Value,
 }
 
@@ -118,19 +117,15 @@ pub struct EventRecord {
     pub about: ObjectKey,
     /// The uid of the object.
     pub uid: Uid,
-    /// Its type.
     pub event_type: EventType,
     /// Its reason, such as `RolloutStarted`.
     pub reason: &'static str,
-    /// Its message.
     pub message: String,
 }
 
 /// The type of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum EventType {
-    /// `Normal`.
     Normal,
-    /// `Warning`.
     Warning,
 }

@@ -97,7 +97,6 @@ pub enum ConnectError {
     /// The program that supplies the credentials is missing, or fails.
     #[error("cannot get credentials from `{program}`, which the kubeconfig names")]
     Plugin {
-        /// The program.
         program: String,
         /// Why.
         #[source]

@@ -25,7 +25,7 @@ mod write;
 
 pub use connect::{ConnectError, Connection};
 pub use informer::WatchState;
-pub use inspect::{AccessRight, ServerInfo};
+pub use inspect::AccessRight;
 pub use options::{ApiServerOptions, RequestObserver, WatchedKind};
 pub use request::RequestOutcome;
 

@@ -34,8 +34,7 @@ impl ApiServerOptions {
 /// A watched kind.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WatchedKind {
-    /// The kind.
-    pub kind: Kind,
+    pub(crate) kind: Kind,
     label: Option<(&'static str, LabelRule)>,
     /// Whether Serin can work without it if RBAC forbids the watch.
     pub(super) is_optional: bool,

@@ -168,7 +168,7 @@ pub struct PolicyFinding {
     /// What follows from it.
     pub verdict: Verdict,
     /// The name of the ValidatingAdmissionPolicy.
-    pub policy: String,
+    pub(crate) policy: String,
     /// The message of the validation, or the reason why it could not be evaluated.
     pub message: String,
     /// The field that the validation is most likely about, such as `spec.rollout.steps`.

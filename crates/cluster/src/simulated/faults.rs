@@ -30,7 +30,6 @@ pub enum Verb {
     Patch,
     /// Change by a person or a controller.
     Update,
-    /// Delete.
     Delete,
     /// Record an event.
     Record,
@@ -55,14 +54,13 @@ pub enum ClusterFault {
 /// Whether a notification about a changed object arrives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Delivery {
-    /// It arrives.
     Arrives,
     /// It is lost. [`super::SimulatedCluster::resync`] repeats it.
     Lost,
 }
 
 /// Chooses the fault of each call.
-pub type FaultRule = Box<dyn FnMut(&ClusterCall<'_>) -> ClusterFault + Send>;
+pub(crate) type FaultRule = Box<dyn FnMut(&ClusterCall<'_>) -> ClusterFault + Send>;
 
 /// Chooses which notifications arrive.
-pub type DeliveryRule = Box<dyn FnMut(&ObjectKey) -> Delivery + Send>;
+pub(crate) type DeliveryRule = Box<dyn FnMut(&ObjectKey) -> Delivery + Send>;

@@ -29,7 +29,8 @@ use parking_lot::Mutex;
 use serde_json::Value;
 
 pub use defaults::with_defaults;
-pub use faults::{ClusterCall, ClusterFault, Delivery, DeliveryRule, FaultRule, Verb};
+pub use faults::{ClusterCall, ClusterFault, Delivery, Verb};
+pub(crate) use faults::{DeliveryRule, FaultRule};
 
 use crate::secrecy::without_values;
 use crate::{Cluster, ClusterError, ClusterReader, one_or_all, with_label, with_text};
@@ -67,7 +68,6 @@ pub enum PodCount {
 /// One pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PodView {
-    /// Its name.
     pub name: String,
     /// The Deployment that it belongs to.
     pub deployment: ObjectKey,
@@ -79,7 +79,7 @@ pub struct PodView {
     /// The revision of the Deployment that it was created for.
     pub template_revision: u64,
     /// When it was created.
-    pub created: Timestamp,
+    pub(crate) created: Timestamp,
     /// Whether it is available.
     pub is_available: bool,
 }
@@ -88,7 +88,7 @@ pub struct PodView {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WriteRecord {
     /// When it happened.
-    pub time: Timestamp,
+    pub(crate) time: Timestamp,
     /// The field manager.
     pub manager: String,
     /// The operation.
@@ -96,12 +96,12 @@ pub struct WriteRecord {
     /// The object.
     pub key: ObjectKey,
     /// Whether it changed the object.
-    pub effect: WriteEffect,
+    pub(crate) effect: WriteEffect,
 }
 
 /// Whether a write changed its object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum WriteEffect {
+pub(crate) enum WriteEffect {
     /// The object has a new resource version.
     Changed,
     /// The object is the same as before.
@@ -232,7 +232,8 @@ impl SimulatedCluster {
     }
 
     /// Notifies readers of every object of a kind, as a restarted watch does.
-    pub fn resync(&self, kind: &Kind) {
+    #[cfg(test)]
+    pub(crate) fn resync(&self, kind: &Kind) {
         let mut state = self.state.lock();
         let keys: Vec<ObjectKey> = state.objects.keys().filter(|key| key.kind == *kind).cloned().collect();
         for key in keys {

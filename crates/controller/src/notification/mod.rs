@@ -33,7 +33,7 @@ pub enum NotificationEvent {
 
 impl NotificationEvent {
     /// All events, by their names in the settings.
-    pub const NAMES: [(&str, Self); 5] = [
+    pub(crate) const NAMES: [(&str, Self); 5] = [
         ("started", Self::Started),
         ("waiting", Self::Waiting),
         ("promoted", Self::Promoted),
@@ -46,7 +46,7 @@ impl NotificationEvent {
     }
 
     /// Whether it is delivered at least once.
-    pub fn is_outcome(self) -> bool {
+    pub(crate) fn is_outcome(self) -> bool {
         matches!(self, Self::Promoted | Self::RolledBack)
     }
 }
@@ -57,24 +57,24 @@ pub struct Notification {
     /// The same for each delivery.
     pub id: String,
     pub event: NotificationEvent,
-    pub cluster: ClusterName,
-    pub agent: AgentKey,
+    pub(crate) cluster: ClusterName,
+    pub(crate) agent: AgentKey,
     pub rollout: Option<RolloutId>,
     /// What the rollout changes, such as `support 1.1.0`.
-    pub candidate: Option<String>,
+    pub(crate) candidate: Option<String>,
     /// The commit that has started the rollout, if it is known.
-    pub commit: Option<CommitSha>,
+    pub(crate) commit: Option<CommitSha>,
     /// Why, or what to do. Can be empty.
     pub detail: String,
     /// What people call the candidate.
-    pub name: Option<String>,
+    pub(crate) name: Option<String>,
     /// For people, in the place of `detail`: the cause of a rejection, and how to overrule it.
-    pub explanation: Vec<String>,
+    pub(crate) explanation: Vec<String>,
     /// The mode in which the version has failed. In place, users still get it.
-    pub mode: RolloutMode,
+    pub(crate) mode: RolloutMode,
     /// The rollout or the agent on the web page.
     pub url: Option<String>,
-    pub at: Timestamp,
+    pub(crate) at: Timestamp,
 }
 
 /// The format that a recipient takes.
@@ -108,7 +108,6 @@ pub struct RecipientSettings {
 /// Selects notifications. An empty part selects all.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NotificationFilter {
-    /// The events.
     pub events: Vec<NotificationEvent>,
     /// The namespaces of the agents.
     pub namespaces: Vec<String>,
@@ -117,11 +116,11 @@ pub struct NotificationFilter {
 }
 
 impl NotificationFilter {
-    pub fn has_event(&self, event: NotificationEvent) -> bool {
+    pub(crate) fn has_event(&self, event: NotificationEvent) -> bool {
         self.events.is_empty() || self.events.contains(&event)
     }
 
-    pub fn has_agent(&self, agent: &serin_base::object::Object) -> bool {
+    pub(crate) fn has_agent(&self, agent: &serin_base::object::Object) -> bool {
         (self.namespaces.is_empty() || self.namespaces.iter().any(|namespace| namespace == agent.namespace()))
             && self.labels.iter().all(|(name, value)| agent.label(name) == Some(value))
     }

@@ -13,7 +13,7 @@ const OPEN: &str = "Open in Serin";
 
 impl Notification {
     /// What has happened, in one line.
-    pub fn headline(&self) -> String {
+    pub(crate) fn headline(&self) -> String {
         let candidate = self.name.as_deref().or(self.candidate.as_deref()).unwrap_or("the candidate");
         let what = match self.event {
             NotificationEvent::Started => format!("started the rollout of {candidate}"),

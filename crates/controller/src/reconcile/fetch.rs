@@ -14,7 +14,7 @@ use serin_base::object::ObjectKey;
 
 impl Controller {
     /// Fetches the branch of a source, and loads a new commit.
-    pub async fn fetch(&self, source: &Source) -> Result<NextTasks, PassError> {
+    pub(crate) async fn fetch(&self, source: &Source) -> Result<NextTasks, PassError> {
         let name = &source.options.name;
         let guard = source.begin_fetch().await;
         let before = source.loaded().map(|loaded| loaded.commit.clone());
@@ -56,7 +56,7 @@ impl Controller {
     }
 
     /// Loads a commit, and logs the new diagnostics of its manifests.
-    pub async fn load(
+    pub(crate) async fn load(
         &self,
         source: &Source,
         guard: &FetchGuard<'_>,
@@ -76,13 +76,13 @@ impl Controller {
     }
 
     /// All agents, if the error of the last load has changed. Their status shows it.
-    pub fn agents_with_load_error(&self, source: &Source) -> Vec<Task> {
+    pub(crate) fn agents_with_load_error(&self, source: &Source) -> Vec<Task> {
         let agents = if source.remote.has_new_load_error() { self.status.cache.keys() } else { Vec::new() };
         agents.into_iter().map(Task::Agent).collect()
     }
 
     /// The tasks that follow from a new commit.
-    pub fn after_load(&self, source: &Source, loaded: &LoadedCommit) -> Vec<Task> {
+    pub(crate) fn after_load(&self, source: &Source, loaded: &LoadedCommit) -> Vec<Task> {
         let name = &source.options.name;
         let mut tasks = vec![Task::Sync(name.clone())];
         source.remote.load_succeeded();

@@ -37,7 +37,7 @@ mod news;
 pub mod queue;
 mod requests;
 pub mod sources;
-pub mod status;
+pub(crate) mod status;
 pub mod sync;
 pub mod telling;
 
@@ -73,8 +73,6 @@ use serin_io::clock::Clock;
 use serin_manifest::Namespaces;
 use serin_measure::source::MetricSource;
 use serin_workload::WorkloadSettings;
-
-pub use daemon::serve;
 
 /// A unit of work. A task never runs twice at the same time.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -114,7 +112,7 @@ impl Task {
     }
 
     /// The value of the metric label `kind`.
-    pub fn kind(&self) -> &'static str {
+    pub(crate) fn kind(&self) -> &'static str {
         match self {
             Self::Fetch(_) | Self::Sync(_) | Self::Object(_) => "source",
             Self::Agent(_) => "agent",
@@ -126,7 +124,7 @@ impl Task {
     }
 
     /// What Serin cannot do while the task fails with this error.
-    pub fn failure(&self, error: &PassError) -> &'static str {
+    pub(crate) fn failure(&self, error: &PassError) -> &'static str {
         match self {
             Self::Fetch(_) if matches!(error, PassError::Repository(RepositoryError::Unsigned { .. })) => {
                 "the last commit is not applied"
@@ -191,7 +189,6 @@ pub enum PassError {
     /// The git server rejects a push.
     #[error("push to {branch} rejected: {why}")]
     Refused {
-        /// The branch.
         branch: BranchName,
         /// The server's words.
         why: String,
@@ -206,7 +203,7 @@ pub enum PassError {
 
 impl PassError {
     /// The kind of error, for metrics.
-    pub fn kind(&self) -> &'static str {
+    pub(crate) fn kind(&self) -> &'static str {
         match self {
             Self::Cluster(error) => error.kind(),
             Self::Repository(error) => error.kind(),
@@ -220,7 +217,7 @@ impl PassError {
     }
 
     /// The delay that the server asked for.
-    pub fn retry_after(&self) -> Option<Duration> {
+    pub(crate) fn retry_after(&self) -> Option<Duration> {
         match self {
             Self::Cluster(ClusterError::TooManyRequests { retry_after }) => *retry_after,
             Self::Host(HostError { fault: HostFault::Limited(wait), .. }) => Some(*wait),
@@ -254,7 +251,7 @@ pub struct Controller {
 
     // Each of these fields has its own locks, and holds a lock for one call at most.
     pub sources: Sources,
-    pub agents: AgentMemory,
+    pub(crate) agents: AgentMemory,
     reference_index: ReferenceIndex,
     copies: CopyUsers,
     pub status: StatusMemory,
@@ -359,7 +356,7 @@ impl Controller {
     ///
     /// # Errors
     /// If the repository cannot be read.
-    pub async fn stand_by(&self, task: &Task) -> Result<NextTasks, PassError> {
+    pub(crate) async fn stand_by(&self, task: &Task) -> Result<NextTasks, PassError> {
         let Task::Fetch(name) = task else { return Ok(NextTasks::default()) };
         let Some(source) = self.sources.get(name) else { return Ok(NextTasks::default()) };
         let loaded = || source.loaded().map(|loaded| loaded.commit.clone());
@@ -401,7 +398,7 @@ impl Controller {
 
     /// Takes the measurements that agents wait for, while the stream is polled. Returns each agent
     /// that has a new result, and so needs a pass. Empty if called a second time.
-    pub fn measured_agents(&self) -> BoxStream<'static, AgentKey> {
+    pub(crate) fn measured_agents(&self) -> BoxStream<'static, AgentKey> {
         self.agents.measurements.run()
     }
 
@@ -411,7 +408,7 @@ impl Controller {
     }
 
     /// Starts the planned measurements that are due.
-    pub fn start_due_measurements(&self) {
+    pub(crate) fn start_due_measurements(&self) {
         while let Some((agent, requests)) = self.agents.upcoming.take_due(&*self.clock) {
             self.agents.measurements.request(&agent, requests);
         }

@@ -17,7 +17,7 @@ const HIGH_IN_A_ROW: u32 = 3;
 
 /// How soon a task runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Priority {
+pub(crate) enum Priority {
     /// The task can wait.
     Low,
     /// Traffic depends on the task, or it is one of few, such as a fetch.
@@ -65,7 +65,7 @@ impl<T: Ord + Clone> Default for WorkQueue<T> {
 
 impl<T: Ord + Clone> WorkQueue<T> {
     /// Sets how many tasks of low priority may run at the same time. At least one may.
-    pub fn limit_low(&mut self, limit: usize) {
+    pub(crate) fn limit_low(&mut self, limit: usize) {
         self.low_limit = limit.max(1);
     }
 
@@ -75,7 +75,7 @@ impl<T: Ord + Clone> WorkQueue<T> {
     }
 
     /// Queues a task. A queued task keeps its place, unless `priority` is higher than before.
-    pub fn wake_with(&mut self, priority: Priority, task: T) {
+    pub(crate) fn wake_with(&mut self, priority: Priority, task: T) {
         if self.running.contains_key(&task) {
             let again = self.again.entry(task).or_insert(priority);
             *again = priority.max(*again);
@@ -94,12 +94,12 @@ impl<T: Ord + Clone> WorkQueue<T> {
     }
 
     /// Queues a task for a time, then with high priority.
-    pub fn wake_at(&mut self, task: T, at: Timestamp) {
+    pub(crate) fn wake_at(&mut self, task: T, at: Timestamp) {
         self.wake_at_with(Priority::High, task, at);
     }
 
     /// Queues a task for a time. If it has an earlier timer, that one stays.
-    pub fn wake_at_with(&mut self, priority: Priority, task: T, at: Timestamp) {
+    pub(crate) fn wake_at_with(&mut self, priority: Priority, task: T, at: Timestamp) {
         match self.timers.get_mut(&task) {
             Some((earlier, known)) if *earlier <= at => *known = priority.max(*known),
             _ => {
@@ -112,7 +112,7 @@ impl<T: Ord + Clone> WorkQueue<T> {
     }
 
     /// Queues a task for `until`, and does not run it earlier even if it is woken.
-    pub fn hold(&mut self, priority: Priority, task: T, until: Timestamp) {
+    pub(crate) fn hold(&mut self, priority: Priority, task: T, until: Timestamp) {
         self.held.insert(task.clone(), until);
         self.wake_at_with(priority, task, until);
     }
@@ -181,12 +181,12 @@ impl<T: Ord + Clone> WorkQueue<T> {
     }
 
     /// When the next timer fires.
-    pub fn next_due(&self) -> Option<Timestamp> {
+    pub(crate) fn next_due(&self) -> Option<Timestamp> {
         self.timers_by_time.first().map(|(at, _)| *at)
     }
 
     /// How many tasks could run now, without those that are running.
-    pub fn depth(&self) -> usize {
+    pub(crate) fn depth(&self) -> usize {
         self.ready.len()
     }
 }

@@ -7,11 +7,9 @@ use std::path::{Path, PathBuf};
 pub struct Environment {
     /// `XDG_CACHE_HOME`.
     pub cache_home: Option<PathBuf>,
-    /// `HOME`.
     pub home: Option<PathBuf>,
     /// The working directory. Relative paths in flags and variables start here.
     pub current_dir: PathBuf,
-    /// `RUST_LOG`.
     pub rust_log: Option<String>,
     /// The namespace of the pod. `None`: the process does not run in a pod.
     pub pod_namespace: Option<String>,

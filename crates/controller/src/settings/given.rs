@@ -11,7 +11,7 @@ use super::parse::parse_bool;
 
 /// Where a value comes from. A later variant overrides an earlier one.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum SettingOrigin {
+pub(crate) enum SettingOrigin {
     /// The value is the default.
     Default,
     /// The settings file.
@@ -31,7 +31,7 @@ pub enum SettingOrigin {
 
 impl SettingOrigin {
     /// Whether both are of the same sort, so that neither overrides the other.
-    pub fn is_equal_in_rank(&self, other: &Self) -> bool {
+    pub(crate) fn is_equal_in_rank(&self, other: &Self) -> bool {
         std::mem::discriminant(self) == std::mem::discriminant(other)
     }
 }
@@ -48,9 +48,9 @@ impl fmt::Display for SettingOrigin {
 
 /// A value as it was written, and where. It may contain a secret, so it has no `Debug`.
 #[derive(Clone)]
-pub struct GivenValue {
-    pub text: String,
-    pub origin: SettingOrigin,
+pub(crate) struct GivenValue {
+    pub(crate) text: String,
+    pub(crate) origin: SettingOrigin,
 }
 
 /// Given values by the key of their setting. Only lists and maps have several.
@@ -122,24 +122,24 @@ impl GivenSettings {
         })
     }
 
-    pub fn push(&mut self, setting: &'static Setting, value: GivenValue) {
+    pub(crate) fn push(&mut self, setting: &'static Setting, value: GivenValue) {
         self.0.entry(setting.key).or_default().push(value);
     }
 
-    pub fn get(&self, key: &str) -> Option<&GivenValue> {
+    pub(crate) fn get(&self, key: &str) -> Option<&GivenValue> {
         self.all(key).first()
     }
 
-    pub fn all(&self, key: &str) -> &[GivenValue] {
+    pub(crate) fn all(&self, key: &str) -> &[GivenValue] {
         self.0.get(key).map(Vec::as_slice).unwrap_or_default()
     }
 
-    pub fn keys(&self) -> impl Iterator<Item = &'static str> {
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &'static str> {
         self.0.keys().copied()
     }
 
     /// Whether these settings are enough to log in to a git server.
-    pub fn has_secret(&self) -> bool {
+    pub(crate) fn has_secret(&self) -> bool {
         self.keys().any(|key| Setting::named(key).scope == Scope::Secret)
     }
 
@@ -153,7 +153,7 @@ impl GivenSettings {
     /// These settings, and those of `weaker` that are not among them. Maps are merged, with the
     /// entries of `weaker` first.
     #[must_use]
-    pub fn or(mut self, weaker: &Self) -> Self {
+    pub(crate) fn or(mut self, weaker: &Self) -> Self {
         for (&key, values) in &weaker.0 {
             let own = self.0.entry(key).or_default();
             if own.is_empty() || Setting::named(key).is_map() {

@@ -7,10 +7,10 @@ use serin_git::host::HostProgram;
 
 /// A setting, as a flag, as an environment variable and in the settings file.
 #[derive(Debug)]
-pub struct Setting {
+pub(crate) struct Setting {
     /// The key in the settings file. `sources[]` stands for each source.
-    pub key: &'static str,
-    pub scope: Scope,
+    pub(crate) key: &'static str,
+    pub(crate) scope: Scope,
     /// The commands with the flag, separated by spaces. `serin` stands for all of them, `commit`
     /// for `promote`, `abort`, `resume` and `retry`, and `publish` for `pack publish`.
     commands: &'static str,
@@ -19,14 +19,14 @@ pub struct Setting {
     usage: &'static str,
     /// The default as a user would write it; empty if there is none, or if it depends on other
     /// settings.
-    pub default: &'static str,
+    pub(crate) default: &'static str,
     /// `{hosts}` stands for the names of the git hosts.
     help: &'static str,
 }
 
 /// What a setting applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Scope {
+pub(crate) enum Scope {
     /// All of Serin.
     General,
     /// One source. A flag cannot set it for several.
@@ -299,17 +299,17 @@ const SETTINGS: &[(&str, &[Setting])] = &[
 
 impl Setting {
     /// All settings.
-    pub fn all() -> impl Iterator<Item = &'static Self> {
+    pub(crate) fn all() -> impl Iterator<Item = &'static Self> {
         SETTINGS.iter().flat_map(|(_, settings)| *settings)
     }
 
     /// The setting with this key.
-    pub fn named(key: &str) -> &'static Self {
+    pub(crate) fn named(key: &str) -> &'static Self {
         Self::all().find(|setting| setting.key == key).unwrap_or_else(|| unreachable!("{key} is in the list"))
     }
 
     /// The name of the flag, without dashes.
-    pub fn flag(&self) -> Option<&'static str> {
+    pub(crate) fn flag(&self) -> Option<&'static str> {
         self.usage.strip_prefix("--").and_then(|usage| usage.split([' ', '[']).next())
     }
 
@@ -317,12 +317,12 @@ impl Setting {
         self.usage.split_once(' ').map_or("BOOL", |(_, value)| value.trim_end_matches("..."))
     }
 
-    pub fn is_list(&self) -> bool {
+    pub(crate) fn is_list(&self) -> bool {
         self.usage.ends_with("...") && !self.is_map()
     }
 
     /// Whether the settings file has an object, whose entries are `KEY=VALUE` as flags.
-    pub fn is_map(&self) -> bool {
+    pub(crate) fn is_map(&self) -> bool {
         self.usage.ends_with("...") && self.usage.contains('=')
     }
 
@@ -331,7 +331,7 @@ impl Setting {
     }
 
     /// Whether the flag says the opposite of the key, as `--no-lease` and `lease.enabled` do.
-    pub fn is_negated(&self) -> bool {
+    pub(crate) fn is_negated(&self) -> bool {
         self.usage.starts_with("--no-")
     }
 
@@ -344,7 +344,7 @@ impl Setting {
     }
 
     /// Whether the value may contain a secret, by mistake or not. Errors do not quote it.
-    pub fn may_contain_secret(&self) -> bool {
+    pub(crate) fn may_contain_secret(&self) -> bool {
         self.usage.ends_with(" URL") || self.key.ends_with("Env")
     }
 }

@@ -15,7 +15,7 @@ mod given;
 mod host;
 mod list;
 mod notifications;
-pub mod options;
+pub(crate) mod options;
 mod parse;
 mod policies;
 pub mod print;
@@ -27,15 +27,12 @@ mod tests;
 pub mod validated;
 
 pub use environment::Environment;
-pub use given::{GivenSettings, SettingOrigin};
+pub use given::GivenSettings;
 pub use list::setting_flags;
 pub use options::SourceOptions;
 pub use parse::{parse_kind_rule, parse_seconds, parse_source_name};
 pub use print::yaml_string;
-pub use problem::SettingProblems;
 pub use resolve::load_host;
 pub use resolve::{SettingsUse, load_log_settings};
-pub use validated::{
-    ClusterAccess, ImageSettings, LeaseSettings, LogFormat, LogLevel, LogSettings, POLL_JITTER_PERCENT, StatusBranch,
-    WebhookSecret,
-};
+pub use validated::{ClusterAccess, ImageSettings, LogSettings};
+pub(crate) use validated::{LogFormat, LogLevel, POLL_JITTER_PERCENT, WebhookSecret};

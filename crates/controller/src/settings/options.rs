@@ -77,12 +77,12 @@ impl SourceOptions {
 
     /// The user who writes the objects of the source in `namespace`, which is empty for objects
     /// without one. `None`: Serin itself.
-    pub fn writer(&self, namespace: &str) -> Option<String> {
+    pub(crate) fn writer(&self, namespace: &str) -> Option<String> {
         let namespace = if namespace.is_empty() { &self.rules.default_namespace } else { namespace };
         self.tenant.as_ref().map(|tenant| tenant.user(namespace))
     }
 }
 
-pub fn signed(duration: Duration) -> SignedDuration {
+pub(crate) fn signed(duration: Duration) -> SignedDuration {
     SignedDuration::try_from(duration).unwrap_or(SignedDuration::MAX)
 }

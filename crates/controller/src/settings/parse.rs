@@ -20,23 +20,23 @@ use serin_workload::MeshUse;
 pub struct Invalid {
     /// Completes the sentence "invalid value X: ".
     pub why: String,
-    pub hint: Option<String>,
+    pub(crate) hint: Option<String>,
 }
 
 impl Invalid {
-    pub fn new(why: impl Into<String>) -> Self {
+    pub(crate) fn new(why: impl Into<String>) -> Self {
         Self { why: why.into(), hint: None }
     }
 
-    pub fn hint(why: impl Into<String>, hint: impl Into<String>) -> Self {
+    pub(crate) fn hint(why: impl Into<String>, hint: impl Into<String>) -> Self {
         Self { why: why.into(), hint: Some(hint.into()) }
     }
 }
 
-pub type Parsed<T> = Result<T, Invalid>;
+pub(crate) type Parsed<T> = Result<T, Invalid>;
 
 /// A boolean, as YAML and shells spell it.
-pub fn parse_bool(text: &str) -> Parsed<bool> {
+pub(crate) fn parse_bool(text: &str) -> Parsed<bool> {
     match text.to_ascii_lowercase().as_str() {
         "true" | "yes" | "on" | "1" => Ok(true),
         "false" | "no" | "off" | "0" => Ok(false),
@@ -56,12 +56,12 @@ pub fn parse_seconds(text: &str) -> Parsed<Duration> {
 }
 
 /// A point in time, with its offset from UTC.
-pub fn parse_time(text: &str) -> Parsed<Timestamp> {
+pub(crate) fn parse_time(text: &str) -> Parsed<Timestamp> {
     text.parse().map_err(|_| Invalid::new("must be a time such as 2026-12-24T18:00:00Z or 2026-12-24T18:00:00+01:00"))
 }
 
 /// A percentage, with or without its sign.
-pub fn parse_percent(text: &str) -> Parsed<u8> {
+pub(crate) fn parse_percent(text: &str) -> Parsed<u8> {
     match text.strip_suffix('%').unwrap_or(text).parse() {
         Ok(percent @ 0..=100) => Ok(percent),
         _ => Err(Invalid::new("must be a percentage from 0% to 100%")),
@@ -69,16 +69,16 @@ pub fn parse_percent(text: &str) -> Parsed<u8> {
 }
 
 /// What an edit of an agent's versions does.
-pub fn parse_on_edit(text: &str) -> Parsed<OnEdit> {
+pub(crate) fn parse_on_edit(text: &str) -> Parsed<OnEdit> {
     OnEdit::parse(text).ok_or_else(|| Invalid::new("must be apply, rollout or rollout-all"))
 }
 
-pub fn parse_preset(text: &str) -> Parsed<Preset> {
+pub(crate) fn parse_preset(text: &str) -> Parsed<Preset> {
     Preset::parse(text).ok_or_else(|| Invalid::new("must be safe or none"))
 }
 
 /// The number of agents that are reconciled at the same time.
-pub fn parse_workers(text: &str) -> Parsed<usize> {
+pub(crate) fn parse_workers(text: &str) -> Parsed<usize> {
     // More workers only wait longer for the API server.
     match text.parse() {
         Ok(workers @ 1..=256) => Ok(workers),
@@ -87,7 +87,7 @@ pub fn parse_workers(text: &str) -> Parsed<usize> {
 }
 
 /// The number of rollouts with a history. The last one is always needed.
-pub fn parse_history_limit(text: &str) -> Parsed<usize> {
+pub(crate) fn parse_history_limit(text: &str) -> Parsed<usize> {
     match text.parse() {
         Ok(limit @ 1..) => Ok(limit),
         _ => Err(Invalid::new("must be an integer of at least 1")),
@@ -95,12 +95,12 @@ pub fn parse_history_limit(text: &str) -> Parsed<usize> {
 }
 
 /// An address with a port, or `none`.
-pub fn parse_listen(text: &str) -> Parsed<Option<SocketAddr>> {
+pub(crate) fn parse_listen(text: &str) -> Parsed<Option<SocketAddr>> {
     if text == "none" { Ok(None) } else { parse_address(text).map(Some) }
 }
 
 /// An address with a port, or `:port` for all addresses, also those of IPv6.
-pub fn parse_address(text: &str) -> Parsed<SocketAddr> {
+pub(crate) fn parse_address(text: &str) -> Parsed<SocketAddr> {
     let address = match text.strip_prefix("localhost:") {
         Some(port) => format!("127.0.0.1:{port}"),
         None if text.starts_with(':') => format!("[::]{text}"),
@@ -112,7 +112,7 @@ pub fn parse_address(text: &str) -> Parsed<SocketAddr> {
 
 /// A DNS label, as for namespaces. Cluster names are labels too, since they become part of a branch
 /// name.
-pub fn parse_label(text: &str) -> Parsed<String> {
+pub(crate) fn parse_label(text: &str) -> Parsed<String> {
     let is_inner = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
     if (1..=63).contains(&text.len()) && text.bytes().all(is_inner) && !text.starts_with('-') && !text.ends_with('-') {
         return Ok(text.to_owned());
@@ -123,7 +123,7 @@ pub fn parse_label(text: &str) -> Parsed<String> {
 }
 
 /// The name of a ServiceAccount.
-pub fn parse_account_name(text: &str) -> Parsed<String> {
+pub(crate) fn parse_account_name(text: &str) -> Parsed<String> {
     match text.split('.').all(|label| parse_label(label).is_ok()) {
         true => Ok(text.to_owned()),
         false => Err(Invalid::new("must be the name of a ServiceAccount")),
@@ -131,7 +131,7 @@ pub fn parse_account_name(text: &str) -> Parsed<String> {
 }
 
 /// An entry of `serviceAccounts`.
-pub fn parse_allowed_account(text: &str) -> Parsed<String> {
+pub(crate) fn parse_allowed_account(text: &str) -> Parsed<String> {
     if text == FOLLOWED_ACCOUNTS {
         return Ok(text.to_owned());
     }
@@ -140,7 +140,7 @@ pub fn parse_allowed_account(text: &str) -> Parsed<String> {
 }
 
 /// `NAME` or `NAMESPACE/NAME` of a ServiceAccount.
-pub fn parse_tenant_account(text: &str) -> Parsed<TenantAccount> {
+pub(crate) fn parse_tenant_account(text: &str) -> Parsed<TenantAccount> {
     let (namespace, name) = match text.split_once('/') {
         Some((namespace, name)) => (Some(parse_label(namespace)?), name),
         None => (None, text),
@@ -154,7 +154,7 @@ pub fn parse_source_name(text: &str) -> Parsed<SourceName> {
 }
 
 /// The name of an environment variable.
-pub fn parse_variable_name(text: &str) -> Parsed<String> {
+pub(crate) fn parse_variable_name(text: &str) -> Parsed<String> {
     let is_inner = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'_';
     if !text.is_empty() && text.bytes().all(is_inner) && !text.starts_with(|first: char| first.is_ascii_digit()) {
         return Ok(text.to_owned());
@@ -163,12 +163,12 @@ pub fn parse_variable_name(text: &str) -> Parsed<String> {
 }
 
 /// The short name of a branch.
-pub fn parse_branch(text: &str) -> Parsed<BranchName> {
+pub(crate) fn parse_branch(text: &str) -> Parsed<BranchName> {
     parse_ref_name(text, "refs/heads/").map(BranchName::new)
 }
 
 /// The short name of a tag.
-pub fn parse_tag(text: &str) -> Parsed<String> {
+pub(crate) fn parse_tag(text: &str) -> Parsed<String> {
     parse_ref_name(text, "refs/tags/")
 }
 
@@ -181,7 +181,7 @@ fn parse_ref_name(text: &str, prefix: &str) -> Parsed<String> {
 }
 
 /// A full commit id.
-pub fn parse_commit(text: &str) -> Parsed<CommitSha> {
+pub(crate) fn parse_commit(text: &str) -> Parsed<CommitSha> {
     if text.len() == 40 && text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         return Ok(CommitSha::new(text.to_ascii_lowercase()));
     }
@@ -190,7 +190,7 @@ pub fn parse_commit(text: &str) -> Parsed<CommitSha> {
 }
 
 /// A directory of the repository, without `.`, `..` and double slashes.
-pub fn parse_directory(text: &str) -> Parsed<TreePath> {
+pub(crate) fn parse_directory(text: &str) -> Parsed<TreePath> {
     if text.split('/').any(|part| part == "..") || text.contains('\\') || text.chars().any(char::is_control) {
         return Err(Invalid::new("must be a path from the root of the repository, without `..`"));
     }
@@ -211,17 +211,17 @@ pub fn parse_kind_rule(text: &str) -> Parsed<KindRule> {
 }
 
 /// `auto`, `text` or `json`.
-pub fn parse_log_format(text: &str) -> Parsed<LogFormat> {
+pub(crate) fn parse_log_format(text: &str) -> Parsed<LogFormat> {
     parse_choice(text, [("auto", LogFormat::Auto), ("text", LogFormat::Text), ("json", LogFormat::Json)])
 }
 
 /// `detect`, `always` or `never`.
-pub fn parse_mesh(text: &str) -> Parsed<MeshUse> {
+pub(crate) fn parse_mesh(text: &str) -> Parsed<MeshUse> {
     parse_choice(text, [("detect", MeshUse::Detect), ("always", MeshUse::Always), ("never", MeshUse::Never)])
 }
 
 /// A level, or directives in the syntax of `RUST_LOG`, which contain a `=` or a `,`.
-pub fn parse_log_level(text: &str) -> Parsed<LogLevel> {
+pub(crate) fn parse_log_level(text: &str) -> Parsed<LogLevel> {
     if text.contains(['=', ',']) {
         return match tracing_subscriber::EnvFilter::try_new(text) {
             Ok(_) => Ok(LogLevel::Directives(text.to_owned())),
@@ -239,7 +239,7 @@ pub fn parse_log_level(text: &str) -> Parsed<LogLevel> {
 }
 
 /// One of a few words.
-pub fn parse_choice<'a, T>(text: &str, choices: impl IntoIterator<Item = (&'a str, T)>) -> Parsed<T> {
+pub(crate) fn parse_choice<'a, T>(text: &str, choices: impl IntoIterator<Item = (&'a str, T)>) -> Parsed<T> {
     let mut names = Vec::new();
     for (name, value) in choices {
         if name == text {
@@ -251,7 +251,7 @@ pub fn parse_choice<'a, T>(text: &str, choices: impl IntoIterator<Item = (&'a st
 }
 
 /// An image reference. Only the container runtime knows whether it exists.
-pub fn parse_image(text: &str) -> Parsed<String> {
+pub(crate) fn parse_image(text: &str) -> Parsed<String> {
     if text.is_empty() || text.chars().any(|c| c.is_whitespace() || c.is_control()) {
         return Err(Invalid::new("must be an image reference"));
     }
@@ -259,7 +259,7 @@ pub fn parse_image(text: &str) -> Parsed<String> {
 }
 
 /// A text that can be a name in a commit, a context or a path.
-pub fn parse_text(text: &str) -> Parsed<String> {
+pub(crate) fn parse_text(text: &str) -> Parsed<String> {
     if text.trim().is_empty() || text.contains(['<', '>']) || text.chars().any(char::is_control) {
         return Err(Invalid::new("must not be empty or contain <, > or control characters"));
     }
@@ -267,7 +267,7 @@ pub fn parse_text(text: &str) -> Parsed<String> {
 }
 
 /// An e-mail address, as far as git cares.
-pub fn parse_email(text: &str) -> Parsed<String> {
+pub(crate) fn parse_email(text: &str) -> Parsed<String> {
     let is_address = text.split_once('@').is_some_and(|(user, host)| !user.is_empty() && !host.is_empty());
     match parse_text(text) {
         Ok(email) if is_address && !email.contains(char::is_whitespace) => Ok(email),

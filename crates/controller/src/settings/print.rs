@@ -6,10 +6,10 @@ use super::given::SettingOrigin;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EffectiveValue {
     /// The key in the settings file, such as `sources[].author.name`.
-    pub key: String,
+    pub(crate) key: String,
     /// The value in YAML, without secrets.
-    pub yaml: String,
-    pub origin: SettingOrigin,
+    pub(crate) yaml: String,
+    pub(crate) origin: SettingOrigin,
 }
 
 /// Renders the settings as a file that means the same when it is given as `--config`. Secrets in

@@ -8,16 +8,16 @@ use super::given::SettingOrigin;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SettingProblem {
     /// Where the value was given; [`SettingOrigin::Default`] if a value is missing.
-    pub origin: SettingOrigin,
+    pub(crate) origin: SettingOrigin,
     /// What is wrong, and where.
-    pub message: String,
+    pub(crate) message: String,
     /// What to do.
-    pub hint: Option<String>,
+    pub(crate) hint: Option<String>,
 }
 
 impl SettingProblem {
     /// A problem without a hint. `what` is wrong with the value from `origin`.
-    pub fn new(origin: &SettingOrigin, what: impl fmt::Display) -> Self {
+    pub(crate) fn new(origin: &SettingOrigin, what: impl fmt::Display) -> Self {
         let message = match origin {
             SettingOrigin::Default => what.to_string(),
             origin => format!("{origin}: {what}"),
@@ -26,7 +26,7 @@ impl SettingProblem {
     }
 
     /// A setting that cannot be used together with something else.
-    pub fn conflict(origin: &SettingOrigin, key: &str, other: impl fmt::Display) -> Self {
+    pub(crate) fn conflict(origin: &SettingOrigin, key: &str, other: impl fmt::Display) -> Self {
         match origin {
             SettingOrigin::Flag(name) | SettingOrigin::Variable(name) => {
                 Self { origin: origin.clone(), message: format!("{name} cannot be used with {other}"), hint: None }
@@ -38,7 +38,7 @@ impl SettingProblem {
     }
 
     #[must_use]
-    pub fn hint(mut self, hint: impl Into<String>) -> Self {
+    pub(crate) fn hint(mut self, hint: impl Into<String>) -> Self {
         self.hint = Some(hint.into());
         self
     }
@@ -61,7 +61,7 @@ pub struct SettingProblems(Vec<SettingProblem>);
 impl SettingProblems {
     /// Sorts the problems: flags, variables, the settings file by line, then missing settings.
     /// Sources that share a value report the same problem, which is kept once.
-    pub fn new(mut problems: Vec<SettingProblem>) -> Self {
+    pub(crate) fn new(mut problems: Vec<SettingProblem>) -> Self {
         let rank = |origin: &SettingOrigin| match origin {
             SettingOrigin::Flag(_) => (0, 0, 0),
             SettingOrigin::Variable(_) => (1, 0, 0),

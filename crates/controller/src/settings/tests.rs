@@ -3,6 +3,7 @@
 use jiff::SignedDuration;
 
 use super::print::render_config;
+use super::problem::SettingProblems;
 use super::resolve::{LoadedSettings, load_with_file};
 use super::*;
 use serin_base::ids::{BranchName, CommitSha};

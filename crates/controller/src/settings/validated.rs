@@ -23,7 +23,7 @@ use serin_workload::MeshUse;
 
 /// How far a fetch may be moved from its interval, in percent either way, so that many daemons do
 /// not ask the same git host in the same second.
-pub const POLL_JITTER_PERCENT: u32 = 10;
+pub(crate) const POLL_JITTER_PERCENT: u32 = 10;
 
 /// The settings of `serin run`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,12 +53,12 @@ pub struct Settings {
     /// Address of webhooks; `None`: that of `listen`.
     pub webhook_listen: Option<SocketAddr>,
     /// Address of the web page; `None`: there is no page.
-    pub ui_listen: Option<SocketAddr>,
+    pub(crate) ui_listen: Option<SocketAddr>,
     /// The address at which people open the web page.
-    pub ui_url: Option<Url>,
+    pub(crate) ui_url: Option<Url>,
     pub log: LogSettings,
     /// The policies for the objects of all sources.
-    pub policies: Vec<PolicyFile>,
+    pub(crate) policies: Vec<PolicyFile>,
     /// What holds all rollouts.
     pub freeze: Option<Freeze>,
     /// Whether Istio can split the traffic of agents.
@@ -66,7 +66,7 @@ pub struct Settings {
     /// Images for AgentRuntimes that do not set them.
     pub images: ImageSettings,
     /// How many agents are reconciled at the same time, 1 to 256.
-    pub workers: usize,
+    pub(crate) workers: usize,
     /// The Lease for leader election; `None`: this Serin always leads.
     pub lease: Option<LeaseSettings>,
     /// Who gets notifications.
@@ -75,7 +75,7 @@ pub struct Settings {
 
 impl Settings {
     /// Fills in the options of each source that follow from other settings.
-    pub fn completed(mut self) -> Self {
+    pub(crate) fn completed(mut self) -> Self {
         let policies = Arc::new(Policies::read(self.policies.clone()));
         for SourceSettings { options, revision, access, .. } in &mut self.sources {
             options.branch = if let Revision::Branch(branch) = revision { Some(branch.clone()) } else { None };
@@ -91,7 +91,6 @@ impl Settings {
 /// The Lease (`coordination.k8s.io/v1`) whose holder leads.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeaseSettings {
-    /// Its name.
     pub name: String,
     /// Its namespace; `None`: that of the pod, or of the kubeconfig's context.
     pub namespace: Option<String>,
@@ -143,7 +142,7 @@ pub enum WebhookSecret {
 
 impl SourceSettings {
     /// Whether decisions can be committed. A tag or a commit can only be read.
-    pub fn is_writable(&self) -> bool {
+    pub(crate) fn is_writable(&self) -> bool {
         matches!(self.revision, Revision::Branch(_))
     }
 
@@ -175,24 +174,24 @@ pub struct StatusBranch {
     /// Its name. No source follows it.
     pub name: BranchName,
     /// How many rollouts of each agent keep their history; `None`: all.
-    pub history_limit: Option<usize>,
+    pub(crate) history_limit: Option<usize>,
     /// The minimum time between two commits. With ten seconds, a rollout of an hour has at most 360
     /// commits.
-    pub interval: Duration,
+    pub(crate) interval: Duration,
 }
 
 /// Format and level of the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogSettings {
     /// Text or JSON.
-    pub format: LogFormat,
+    pub(crate) format: LogFormat,
     /// What is logged.
-    pub level: LogLevel,
+    pub(crate) level: LogLevel,
 }
 
 /// `--log-format`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LogFormat {
+pub(crate) enum LogFormat {
     /// Text on a terminal, otherwise JSON.
     Auto,
     /// Lines of text.
@@ -203,7 +202,7 @@ pub enum LogFormat {
 
 /// `--log-level`, or `RUST_LOG`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum LogLevel {
+pub(crate) enum LogLevel {
     /// Failures of Serin.
     Error,
     /// Also what needs attention.

@@ -58,7 +58,6 @@ const RECONCILES_A_SECOND: usize = 200;
 
 /// Serin with a simulated cluster, repository and clock.
 pub struct Simulation {
-    /// The clock.
     pub clock: Arc<SimulatedClock>,
     /// The cluster. Its pods can fail, and so can the requests of Serin.
     pub cluster: Arc<SimulatedCluster>,
@@ -68,7 +67,6 @@ pub struct Simulation {
     pub metrics: Arc<SimulatedMetrics>,
     /// The config branch.
     pub branch: BranchName,
-    /// The controller.
     pub controller: Controller,
     /// What the controller looks at next, and when.
     pub queue: WorkQueue<Task>,
@@ -172,14 +170,14 @@ impl Simulation {
     }
 
     /// The files with manifests: those of the config branch, or the built ones.
-    pub fn manifests(&self) -> Result<FileTexts, String> {
+    pub(crate) fn manifests(&self) -> Result<FileTexts, String> {
         let built =
             |overlay: Overlay| overlay.build.texts().map(|(path, text)| (path.clone(), Arc::clone(text))).collect();
         Ok(self.overlay()?.map_or_else(|| self.files(), built))
     }
 
     /// Like [`Self::push`], for the new contents of one of [`Self::manifests`], or a new file.
-    pub fn push_manifest(&mut self, message: &str, path: TreePath, text: Vec<u8>) -> Result<(), String> {
+    pub(crate) fn push_manifest(&mut self, message: &str, path: TreePath, text: Vec<u8>) -> Result<(), String> {
         let mut edits = BTreeMap::from([(path, text)]);
         if let Some(overlay) = self.overlay()? {
             edits = overlay.write_to_overlay(&edits).map_err(|failure| failure.to_string())?.edits_since(&overlay);

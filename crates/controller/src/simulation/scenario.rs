@@ -12,7 +12,7 @@ use serin_api::duration::{parse_duration, render_duration};
 /// The version of the format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub enum ApiVersion {
+pub(crate) enum ApiVersion {
     /// The first version.
     #[serde(rename = "serin.dev/v1alpha1")]
     V1Alpha1,
@@ -21,7 +21,7 @@ pub enum ApiVersion {
 /// The kind of the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub enum ScenarioKind {
+pub(crate) enum ScenarioKind {
     /// A scenario.
     Scenario,
 }
@@ -54,10 +54,10 @@ impl TryFrom<String> for WaitTime {
 #[serde(deny_unknown_fields)]
 pub struct Push {
     /// The subject of the commit.
-    pub message: String,
+    pub(crate) message: String,
     /// The fields to change, as for `kubectl patch --type merge`: `null` removes a field, and lists
     /// are replaced as a whole.
-    pub patch: Map<String, Value>,
+    pub(crate) patch: Map<String, Value>,
 }
 
 /// A file that gets a new path.
@@ -66,9 +66,9 @@ pub struct Push {
 #[serde(deny_unknown_fields)]
 pub struct Move {
     /// The old path.
-    pub from: String,
+    pub(crate) from: String,
     /// The new path.
-    pub to: String,
+    pub(crate) to: String,
 }
 
 /// What a person can resume.
@@ -95,9 +95,9 @@ pub enum Lost {
 #[serde(deny_unknown_fields)]
 pub struct WrittenFile {
     /// Its path in the repository.
-    pub path: String,
+    pub(crate) path: String,
     /// Its contents.
-    pub text: String,
+    pub(crate) text: String,
 }
 
 /// The value of a metric of an analysis. Of several events, the last one whose `fromWeight` is
@@ -107,12 +107,12 @@ pub struct WrittenFile {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct MetricEvent {
     /// The name of the metric.
-    pub name: String,
+    pub(crate) name: String,
     /// The value. Without it, the metric cannot be measured.
-    pub value: Option<f64>,
+    pub(crate) value: Option<f64>,
     /// Only while the candidate gets at least this share of the traffic, in percent.
     #[serde(default)]
-    pub from_weight: u32,
+    pub(crate) from_weight: u32,
 }
 
 /// A component that can stop and start. All but Istio run at the start.
@@ -150,7 +150,7 @@ impl fmt::Display for Component {
 pub struct InvalidScenario(String);
 
 /// Parses a scenario file. The error has the line of an unknown, missing or invalid field.
-pub fn parse<T: DeserializeOwned>(text: &str) -> Result<T, InvalidScenario> {
+pub(crate) fn parse<T: DeserializeOwned>(text: &str) -> Result<T, InvalidScenario> {
     // Scenarios may have numbers and booleans in quotes.
     let options = serde_saphyr::options! { coerce_quoted_scalars: true };
     serde_saphyr::from_str_with_options(text, options).map_err(|error| InvalidScenario(error.to_string()))

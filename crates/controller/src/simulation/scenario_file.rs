@@ -17,11 +17,11 @@ use serin_manifest::BuildTool;
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Scenario {
     /// The version of this format.
-    pub api_version: ApiVersion,
+    pub(crate) api_version: ApiVersion,
     /// Always `Scenario`.
-    pub kind: ScenarioKind,
+    pub(crate) kind: ScenarioKind,
     /// What the scenario shows, in one sentence.
-    pub description: String,
+    pub(crate) description: String,
     /// The directory with the manifests that the config branch starts with, relative to this file.
     pub manifests: PathBuf,
     /// The subdirectory that Serin applies, as in the settings of a source. The other files are for
@@ -38,9 +38,9 @@ pub struct Scenario {
     pub agent: AgentKey,
     /// Whether the cluster promotes candidates, as in the settings of a source.
     #[serde(default = "decides_by_default")]
-    pub decisions: bool,
+    pub(crate) decisions: bool,
     /// The events, in order. Only `wait` takes time.
-    pub events: Vec<Event>,
+    pub(crate) events: Vec<Event>,
 }
 
 /// An event.
@@ -98,11 +98,11 @@ pub enum Event {
 #[serde(deny_unknown_fields)]
 pub struct AnswerEvent {
     /// Only pods with this version of the PromptPack, or this image.
-    pub version: Option<String>,
+    pub(crate) version: Option<String>,
     /// Only messages that contain this text.
-    pub message: Option<String>,
+    pub(crate) message: Option<String>,
     /// The answer. Without it, the pods give a server error.
-    pub text: Option<String>,
+    pub(crate) text: Option<String>,
 }
 
 /// A replacement in a file of the config branch.
@@ -111,11 +111,11 @@ pub struct AnswerEvent {
 #[serde(deny_unknown_fields)]
 pub struct FileEdit {
     /// Its path in the repository.
-    pub path: String,
+    pub(crate) path: String,
     /// A text that the file contains exactly once.
-    pub from: String,
+    pub(crate) from: String,
     /// The new text.
-    pub to: String,
+    pub(crate) to: String,
 }
 
 impl Scenario {
@@ -128,11 +128,11 @@ impl Scenario {
     }
 }
 
-pub fn decides_by_default() -> bool {
+pub(crate) fn decides_by_default() -> bool {
     true
 }
 
-pub fn agent<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<AgentKey, D::Error> {
+pub(crate) fn agent<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<AgentKey, D::Error> {
     let text = String::deserialize(deserializer)?;
     match text.split_once('/') {
         Some((namespace, name)) => Ok(AgentKey::new(namespace, name)),

@@ -14,7 +14,7 @@ type FloatGauge = Gauge<f64, AtomicU64>;
 
 /// The metric families. A clone shares its values with the original.
 #[derive(Clone, Default)]
-pub struct AnalysisMetrics {
+pub(crate) struct AnalysisMetrics {
     value: AgentFamily<4, FloatGauge>,
     threshold: AgentFamily<4, FloatGauge>,
     errors: AgentFamily<3, Counter>,

@@ -21,7 +21,6 @@ pub enum LogError {
     /// The directives cannot be parsed.
     #[error("invalid log level or directives {directives:?}")]
     Directives {
-        /// The directives.
         directives: String,
         /// Why.
         #[source]

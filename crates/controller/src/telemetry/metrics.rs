@@ -14,7 +14,7 @@ use super::sync_metrics::SyncMetrics;
 use serin_base::ids::AgentKey;
 
 /// The content type of [`Metrics::render`].
-pub const OPENMETRICS_CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+pub(crate) const OPENMETRICS_CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 /// The labels of a series. Values must come from small sets: never messages, commits or pods.
 pub(super) type Labels<const N: usize> = [(&'static str, String); N];
@@ -23,14 +23,14 @@ pub(super) type Labels<const N: usize> = [(&'static str, String); N];
 #[derive(Clone)]
 pub struct Metrics {
     /// The metrics of the Omnia operator.
-    pub rollout: RolloutMetrics,
+    pub(crate) rollout: RolloutMetrics,
     /// Where rollouts stand.
-    pub progress: ProgressMetrics,
+    pub(crate) progress: ProgressMetrics,
     /// The measurements of analyses.
-    pub analysis: AnalysisMetrics,
+    pub(crate) analysis: AnalysisMetrics,
     /// Serin's own metrics.
     pub sync: SyncMetrics,
-    pub problems: ProblemMetrics,
+    pub(crate) problems: ProblemMetrics,
     registry: Arc<Registry>,
 }
 
@@ -51,7 +51,7 @@ impl Metrics {
     }
 
     /// Removes all series of an agent.
-    pub fn forget(&self, agent: &AgentKey) {
+    pub(crate) fn forget(&self, agent: &AgentKey) {
         self.rollout.forget(agent);
         self.progress.forget(agent);
         self.analysis.forget(agent);

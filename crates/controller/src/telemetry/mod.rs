@@ -6,8 +6,8 @@
 mod agent_family;
 mod analysis_metrics;
 pub mod event;
-pub mod logging;
-pub mod metrics;
+pub(crate) mod logging;
+pub(crate) mod metrics;
 mod problem_metrics;
 mod progress_metrics;
 mod rollout_metrics;
@@ -15,9 +15,6 @@ mod sync_metrics;
 #[cfg(test)]
 mod tests;
 
-pub use analysis_metrics::AnalysisMetrics;
-pub use logging::{LogError, start_logging, start_logging_to};
+pub use logging::{start_logging, start_logging_to};
 pub use metrics::Metrics;
-pub use progress_metrics::ProgressMetrics;
-pub use rollout_metrics::RolloutMetrics;
-pub use sync_metrics::{HookResult, SyncMetrics, SyncVerb};
+pub(crate) use sync_metrics::{HookResult, SyncVerb};

@@ -11,7 +11,7 @@ use serin_base::ids::{AgentKey, SourceName};
 
 /// The metric families. A clone shares its values with the original.
 #[derive(Clone, Default)]
-pub struct ProblemMetrics {
+pub(crate) struct ProblemMetrics {
     of_agents: AgentFamily<3, Gauge>,
     suspended: AgentFamily<2, Gauge>,
     of_sources: Family<Labels<1>, Gauge>,
@@ -37,14 +37,14 @@ impl ProblemMetrics {
     }
 
     /// Replaces the series of an agent. It has none without a problem.
-    pub fn set_of_agent(&self, agent: &AgentKey, reason: Option<&str>) {
+    pub(crate) fn set_of_agent(&self, agent: &AgentKey, reason: Option<&str>) {
         self.of_agents.forget(agent);
         if let Some(reason) = reason {
             self.of_agents.of(agent, [("reason", reason)]).set(1);
         }
     }
 
-    pub fn set_suspended(&self, agent: &AgentKey, is_suspended: bool) {
+    pub(crate) fn set_suspended(&self, agent: &AgentKey, is_suspended: bool) {
         if is_suspended {
             self.suspended.of(agent, []).set(1);
         } else {
@@ -52,12 +52,12 @@ impl ProblemMetrics {
         }
     }
 
-    pub fn set_of_source(&self, source: &SourceName, count: usize) {
+    pub(crate) fn set_of_source(&self, source: &SourceName, count: usize) {
         self.of_sources.get_or_create(&[("source", source.to_string())]).set(i64::try_from(count).unwrap_or(i64::MAX));
     }
 
     /// Removes the series of all sources.
-    pub fn forget_sources(&self) {
+    pub(crate) fn forget_sources(&self) {
         self.of_sources.clear();
     }
 }

@@ -9,7 +9,7 @@ use serin_engine::{Awaited, StepPosition};
 
 /// The metric families. A clone shares its values with the original.
 #[derive(Clone, Default)]
-pub struct ProgressMetrics {
+pub(crate) struct ProgressMetrics {
     step: AgentFamily<2, Gauge>,
     steps: AgentFamily<2, Gauge>,
     waiting: AgentFamily<3, Gauge>,

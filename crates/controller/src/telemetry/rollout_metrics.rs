@@ -26,7 +26,7 @@ const VARIANTS: [&str; 2] = ["stable", names::CANARY];
 
 /// The metric families. A clone shares its values with the original.
 #[derive(Clone)]
-pub struct RolloutMetrics {
+pub(crate) struct RolloutMetrics {
     active: Family<Labels<2>, Gauge>,
     step_transitions: Family<Labels<3>, Counter>,
     promotions: Family<Labels<2>, Counter>,

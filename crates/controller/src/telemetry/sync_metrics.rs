@@ -19,7 +19,7 @@ const PASS_BUCKETS: [f64; 9] = [0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1.0, 5.0, 30
 
 /// What a sync does with an object: the label `verb`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SyncVerb {
+pub(crate) enum SyncVerb {
     /// The object does not exist in the cluster.
     Create,
     /// The object differs from git.
@@ -30,7 +30,7 @@ pub enum SyncVerb {
 
 impl SyncVerb {
     /// The value of the label.
-    pub fn as_str(self) -> &'static str {
+    pub(crate) fn as_str(self) -> &'static str {
         match self {
             Self::Create => "create",
             Self::Update => "update",
@@ -41,7 +41,7 @@ impl SyncVerb {
 
 /// How a webhook delivery was answered: the label `result`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum HookResult {
+pub(crate) enum HookResult {
     /// The source is fetched.
     Accepted,
     /// The source is already at the pushed commit.
@@ -62,7 +62,7 @@ pub enum HookResult {
 
 impl HookResult {
     /// The value of the label.
-    pub fn as_str(self) -> &'static str {
+    pub(crate) fn as_str(self) -> &'static str {
         match self {
             Self::Accepted => "accepted",
             Self::Known => "known",
@@ -154,7 +154,7 @@ impl SyncMetrics {
     }
 
     /// Sets the number of objects in the last loaded commit that are in `state`.
-    pub fn set_objects(&self, source: &SourceName, state: &'static str, count: usize) {
+    pub(crate) fn set_objects(&self, source: &SourceName, state: &'static str, count: usize) {
         let labels = [("source", source.to_string()), ("state", state.into())];
         self.objects.get_or_create(&labels).set(i64::try_from(count).unwrap_or(i64::MAX));
     }
@@ -174,12 +174,12 @@ impl SyncMetrics {
     }
 
     /// Sets the number of reconciles that are due and wait for a worker.
-    pub fn set_queue_depth(&self, waiting: usize) {
+    pub(crate) fn set_queue_depth(&self, waiting: usize) {
         self.queue_depth.set(i64::try_from(waiting).unwrap_or(i64::MAX));
     }
 
     /// Sets whether this process leads.
-    pub fn set_leader(&self, is_leader: bool) {
+    pub(crate) fn set_leader(&self, is_leader: bool) {
         self.leader.set(i64::from(is_leader));
     }
 
@@ -189,7 +189,7 @@ impl SyncMetrics {
     }
 
     /// Counts a request to the API server. `verb` and `result` must be from fixed sets.
-    pub fn cluster_request(&self, verb: &'static str, kind: &Kind, result: &'static str) {
+    pub(crate) fn cluster_request(&self, verb: &'static str, kind: &Kind, result: &'static str) {
         let labels = [("verb", verb.into()), ("kind", kind.to_string()), ("result", result.into())];
         self.cluster_requests.get_or_create(&labels).inc();
     }

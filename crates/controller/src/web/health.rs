@@ -46,7 +46,7 @@ impl Health {
     }
 
     /// Makes the process unready for good, because it stops.
-    pub fn stop(&self) {
+    pub(crate) fn stop(&self) {
         self.0.lock().is_stopping = true;
     }
 
@@ -62,12 +62,12 @@ impl Health {
 
 impl HealthCheck {
     /// Makes the check ready. `detail` says what was found.
-    pub fn ready(&self, detail: impl Into<String>) {
+    pub(crate) fn ready(&self, detail: impl Into<String>) {
         self.set(CheckState { is_ready: true, detail: detail.into() });
     }
 
     /// Makes the check unready. `detail` says what it waits for.
-    pub fn waits_for(&self, detail: impl Into<String>) {
+    pub(crate) fn waits_for(&self, detail: impl Into<String>) {
         self.set(CheckState { is_ready: false, detail: detail.into() });
     }
 

@@ -35,7 +35,7 @@ const MAX_BODIES: usize = 16;
 const BODY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What webhooks need of the daemon.
-pub trait HookTarget: Send + Sync {
+pub(crate) trait HookTarget: Send + Sync {
     /// Whether the source is already at this commit.
     fn is_current(&self, source: &SourceName, commit: &CommitSha) -> bool;
 
@@ -44,17 +44,17 @@ pub trait HookTarget: Send + Sync {
 }
 
 /// A source with a webhook.
-pub struct HookedSource {
+pub(crate) struct HookedSource {
     /// The name, which is the last part of the path.
-    pub name: SourceName,
+    pub(crate) name: SourceName,
     /// The branch, tag or commit that the source follows.
-    pub followed: Revision,
+    pub(crate) followed: Revision,
     /// Where the secret is stored.
-    pub secret: WebhookSecret,
+    pub(crate) secret: WebhookSecret,
 }
 
 /// All webhooks of the process.
-pub struct Hooks {
+pub(crate) struct Hooks {
     sources: BTreeMap<SourceName, Webhook>,
     target: Arc<dyn HookTarget>,
     clock: Arc<dyn Clock>,
@@ -75,7 +75,7 @@ struct Webhook {
 impl Hooks {
     /// The webhooks of `sources`. Reads each secret once, so that a missing one is logged at the
     /// start.
-    pub fn new(
+    pub(crate) fn new(
         sources: Vec<HookedSource>,
         target: Arc<dyn HookTarget>,
         clock: Arc<dyn Clock>,
@@ -165,7 +165,11 @@ impl Hooks {
 }
 
 /// Answers `POST /hooks/<source>`.
-pub async fn answer_hook(State(hooks): State<Arc<Hooks>>, Path(source): Path<String>, request: Request) -> Response {
+pub(crate) async fn answer_hook(
+    State(hooks): State<Arc<Hooks>>,
+    Path(source): Path<String>,
+    request: Request,
+) -> Response {
     let (status, text) = match hooks.receive(&source, request).await {
         HookResult::Accepted => (StatusCode::ACCEPTED, "accepted\n"),
         HookResult::Known => (StatusCode::ACCEPTED, "known\n"),

@@ -10,7 +10,9 @@ mod server;
 #[cfg(test)]
 mod tests;
 
-pub use health::{Health, HealthCheck};
-pub use hooks::{HookTarget, HookedSource, Hooks};
+pub use health::Health;
+pub(crate) use health::HealthCheck;
+pub(crate) use hooks::{HookTarget, HookedSource, Hooks};
 pub use secret::check_hook_secret;
-pub use server::{BindError, Server, monitoring_routes, webhook_routes};
+pub use server::Server;
+pub(crate) use server::{BindError, monitoring_routes, webhook_routes};

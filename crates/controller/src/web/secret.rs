@@ -18,27 +18,27 @@ const MAX_BYTES: u64 = 64 << 10;
 
 /// Reads a secret from its location.
 #[derive(Debug)]
-pub struct SecretReader {
+pub(crate) struct SecretReader {
     location: WebhookSecret,
     /// The last read and its time.
     last: Mutex<Option<(Timestamp, Result<HookSecret, String>)>>,
 }
 
 /// The result of a read.
-pub struct SecretRead {
+pub(crate) struct SecretRead {
     /// The secret, or why it cannot be read.
-    pub secret: Result<HookSecret, String>,
+    pub(crate) secret: Result<HookSecret, String>,
     /// Whether the previous read succeeded and this one failed. Also `true` if the first read
     /// fails.
-    pub is_new_error: bool,
+    pub(crate) is_new_error: bool,
 }
 
 impl SecretReader {
-    pub fn new(location: WebhookSecret) -> Self {
+    pub(crate) fn new(location: WebhookSecret) -> Self {
         Self { location, last: Mutex::default() }
     }
 
-    pub fn read(&self, now: Timestamp) -> SecretRead {
+    pub(crate) fn read(&self, now: Timestamp) -> SecretRead {
         let mut last = self.last.lock();
         if let Some((time, secret)) = last.as_ref()
             && now.duration_since(*time).abs() < CACHE_TIME

@@ -40,9 +40,7 @@ const MAX_CONNECTIONS: usize = 512;
 #[derive(Debug, thiserror::Error)]
 #[error("cannot listen on {address}: {why}; choose another address with --listen, --webhook-listen or --ui-listen")]
 pub struct BindError {
-    /// The address.
     pub address: SocketAddr,
-    /// Why.
     pub why: io::Error,
 }
 
@@ -118,7 +116,7 @@ impl Server {
 }
 
 /// `/metrics`, `/healthz` and `/readyz`.
-pub fn monitoring_routes(metrics: Metrics, health: Health) -> Router {
+pub(crate) fn monitoring_routes(metrics: Metrics, health: Health) -> Router {
     Router::new()
         .route("/metrics", get(answer_metrics))
         .route("/healthz", get(answer_alive))
@@ -127,7 +125,7 @@ pub fn monitoring_routes(metrics: Metrics, health: Health) -> Router {
 }
 
 /// `/hooks/<source>`.
-pub fn webhook_routes(hooks: Arc<Hooks>) -> Router {
+pub(crate) fn webhook_routes(hooks: Arc<Hooks>) -> Router {
     Router::new().route("/hooks/{source}", post(answer_hook)).with_state(hooks)
 }
 

@@ -38,7 +38,7 @@ pub struct AppWorkloads {
 
 impl AppWorkloads {
     /// Whether the sibling with this `name` lacks pods, and is no part of the release.
-    pub fn has_failing_stranger(&self, name: &str) -> bool {
+    pub(crate) fn has_failing_stranger(&self, name: &str) -> bool {
         let lacks_pods = self.siblings.iter().any(|sibling| sibling.name() == name && sibling.counts().lacks_pods());
         lacks_pods && !self.members.contains(name)
     }
@@ -54,7 +54,7 @@ pub struct AppWorkload {
 
 /// Each text follows the name of the workload.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum UpdateProgress {
+pub(crate) enum UpdateProgress {
     Complete,
     NoReplicas,
     /// All pods are ready. The update is complete if they stay ready until this time.
@@ -88,7 +88,7 @@ impl AppWorkload {
         Deployment::read(&self.object)
     }
 
-    pub fn progress(&self, now: Timestamp) -> UpdateProgress {
+    pub(crate) fn progress(&self, now: Timestamp) -> UpdateProgress {
         let counts = self.counts();
         if counts.desired == 0 {
             return UpdateProgress::NoReplicas;
@@ -126,12 +126,12 @@ impl AppWorkload {
         }
     }
 
-    pub fn has_container_older_than(&self, change: Timestamp, now: Timestamp) -> bool {
+    pub(crate) fn has_container_older_than(&self, change: Timestamp, now: Timestamp) -> bool {
         self.live_pods(now).iter().any(|pod| started_before(pod, change))
     }
 
     /// A pod is outdated if it has an earlier template, or started before `config_change`.
-    pub fn ready_pods(&self, config_change: Option<Timestamp>, now: Timestamp) -> ReadyPods {
+    pub(crate) fn ready_pods(&self, config_change: Option<Timestamp>, now: Timestamp) -> ReadyPods {
         let pods = self.live_pods(now);
         let revision = self.current_revision(&pods);
         let is_observed = self.counts().is_observed;
@@ -147,7 +147,7 @@ impl AppWorkload {
         ready
     }
 
-    pub fn rollout_command(&self, verb: &str) -> String {
+    pub(crate) fn rollout_command(&self, verb: &str) -> String {
         format!("kubectl -n {} rollout {verb} {}", self.object.namespace(), self.name().to_lowercase())
     }
 

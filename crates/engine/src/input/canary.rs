@@ -10,7 +10,7 @@ const PULL_PREFIX: &str = "pull-";
 
 /// What the canary Deployment is for. Its version annotation stores this.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum CanaryPurpose {
+pub(crate) enum CanaryPurpose {
     /// It runs the candidate of a rollout.
     Rollout,
     /// Its only pod shows where the floating tags point. The gate of that pod never opens.
@@ -19,22 +19,22 @@ pub enum CanaryPurpose {
 
 /// Tells a pull from earlier ones, whose pod may still exist.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PullId(String);
+pub(crate) struct PullId(String);
 
 impl PullId {
-    pub fn new(version: &Digest, cause: PullCause) -> Self {
+    pub(crate) fn new(version: &Digest, cause: PullCause) -> Self {
         Self(short_hash(format!("{version}/{}", String::from(cause)).as_bytes()))
     }
 
     /// The value of the version annotation.
-    pub fn to_annotation(&self) -> Digest {
+    pub(crate) fn to_annotation(&self) -> Digest {
         Digest::new(format!("{PULL_PREFIX}{}", self.0))
     }
 }
 
 impl AgentContext<'_> {
     /// `None`: there is no canary Deployment.
-    pub fn canary_purpose(&self) -> Option<CanaryPurpose> {
+    pub(crate) fn canary_purpose(&self) -> Option<CanaryPurpose> {
         let annotation = self.candidate_deployment.as_ref()?.digest.as_ref();
         Some(match annotation.and_then(|annotation| annotation.as_str().strip_prefix(PULL_PREFIX)) {
             Some(id) => CanaryPurpose::Pull(PullId(id.to_owned())),

@@ -26,51 +26,51 @@ use serin_base::object::{Kind, Object, ObjectKey};
 use serin_workload::AgentSide;
 
 /// How long proxies may need to follow a change of the routes.
-pub const PROPAGATION_TIME: SignedDuration = SignedDuration::from_secs(10);
+pub(crate) const PROPAGATION_TIME: SignedDuration = SignedDuration::from_secs(10);
 
 /// When to look again at routes that are not accepted.
 const ACCEPTANCE_RETRY: SignedDuration = SignedDuration::from_mins(1);
 
 /// One agent with a valid spec.
 pub struct AgentContext<'a> {
-    pub world: &'a World,
-    pub now: Timestamp,
-    pub key: AgentKey,
+    pub(crate) world: &'a World,
+    pub(crate) now: Timestamp,
+    pub(crate) key: AgentKey,
     /// Its Service, by which routes know it.
-    pub service: AgentKey,
-    pub uid: Uid,
-    pub spec: AgentRuntime,
-    pub mode: RolloutMode,
-    pub safeguards: Safeguards,
-    pub isolation: Isolation,
+    pub(crate) service: AgentKey,
+    pub(crate) uid: Uid,
+    pub(crate) spec: AgentRuntime,
+    pub(crate) mode: RolloutMode,
+    pub(crate) safeguards: Safeguards,
+    pub(crate) isolation: Isolation,
     /// The version in `spec`.
-    pub stable: AgentVersion,
+    pub(crate) stable: AgentVersion,
     /// The version on trial: that of `spec.rollout.candidate`, or an edit in git.
-    pub candidate: Option<AgentVersion>,
+    pub(crate) candidate: Option<AgentVersion>,
     /// The Deployment of stable, if this agent owns it.
-    pub stable_deployment: Option<Deployment>,
+    pub(crate) stable_deployment: Option<Deployment>,
     /// The Deployment of the candidate, if this agent owns it.
-    pub candidate_deployment: Option<Deployment>,
+    pub(crate) candidate_deployment: Option<Deployment>,
     /// The pods of both versions. `None`: they were not read.
-    pub pods: Option<Vec<Pod<'a>>>,
+    pub(crate) pods: Option<Vec<Pod<'a>>>,
     /// The pods that the canary Deployment still has from a stuck rollout. `pods` lacks them.
-    pub inherited_pods: Vec<Pod<'a>>,
+    pub(crate) inherited_pods: Vec<Pod<'a>>,
     /// Whether they stay, because the candidate must get no traffic. If not, it replaces them.
-    pub keeps_inherited_pods: bool,
+    pub(crate) keeps_inherited_pods: bool,
     /// The recorded state.
-    pub state: RolloutState,
+    pub(crate) state: RolloutState,
     /// The routing that the spec asks for, or why the traffic cannot be split like that.
-    pub routing: Result<Routing, String>,
+    pub(crate) routing: Result<Routing, String>,
     /// The routes that split the traffic. `None`: there are none.
-    pub routes: Option<LiveRoutes>,
+    pub(crate) routes: Option<LiveRoutes>,
     /// Whether the Service selects only the pods of stable, or a gate holds the others back.
-    pub is_candidate_hidden: bool,
+    pub(crate) is_candidate_hidden: bool,
     /// A hash of the routes, and when Serin first saw it.
-    pub observed_routes: Option<ObservedRoutes>,
+    pub(crate) observed_routes: Option<ObservedRoutes>,
     /// Whether the proxies can reach all available pods.
-    pub routers_know_pods: bool,
-    pub route_record: RouteRecord,
-    pub routing_findings: RoutingFindings,
+    pub(crate) routers_know_pods: bool,
+    pub(crate) route_record: RouteRecord,
+    pub(crate) routing_findings: RoutingFindings,
     /// The rules get it through [`Self::serving`].
     pub(super) stable_fault: Option<StableFault>,
 }
@@ -80,7 +80,7 @@ impl<'a> AgentContext<'a> {
     ///
     /// # Errors
     /// All invalid fields of the spec.
-    pub fn read(world: &'a World, now: Timestamp) -> Result<Self, Vec<FieldError>> {
+    pub(crate) fn read(world: &'a World, now: Timestamp) -> Result<Self, Vec<FieldError>> {
         let agent = &world.agent;
         let spec = AgentRuntime::read(agent)?;
         let key = agent.agent_key();
@@ -124,13 +124,13 @@ impl<'a> AgentContext<'a> {
     }
 
     /// The AgentRollout of this agent.
-    pub fn agent_rollout(&self) -> Option<&Object> {
+    pub(crate) fn agent_rollout(&self) -> Option<&Object> {
         self.world.agent_rollout()
     }
 
     /// Why this agent cannot use this name for a Deployment: another AgentRuntime uses it, or a
     /// Deployment that this agent does not control. Checked before any write or delete.
-    pub fn name_conflict(&self, deployment: &str) -> Option<String> {
+    pub(crate) fn name_conflict(&self, deployment: &str) -> Option<String> {
         let other = AgentKey::new(&self.key.namespace, deployment);
         if other != self.key && self.world.live_at(&ObjectKey::agent(&other)).is_some() {
             return Some(format!(
@@ -143,7 +143,7 @@ impl<'a> AgentContext<'a> {
     }
 
     /// The Deployment of a version, if this agent owns it.
-    pub fn deployment(&self, side: AgentSide) -> Option<&Deployment> {
+    pub(crate) fn deployment(&self, side: AgentSide) -> Option<&Deployment> {
         match side {
             AgentSide::Stable => self.stable_deployment.as_ref(),
             AgentSide::Candidate => self.candidate_deployment.as_ref(),
@@ -151,31 +151,31 @@ impl<'a> AgentContext<'a> {
     }
 
     /// The pods of both versions, as far as they are known.
-    pub fn all_pods(&self) -> impl Iterator<Item = &Pod<'a>> {
+    pub(crate) fn all_pods(&self) -> impl Iterator<Item = &Pod<'a>> {
         self.pods.iter().flatten()
     }
 
     /// The known pods of one version.
-    pub fn pods_of(&self, side: AgentSide) -> impl Iterator<Item = &Pod<'a>> {
+    pub(crate) fn pods_of(&self, side: AgentSide) -> impl Iterator<Item = &Pod<'a>> {
         self.all_pods().filter(move |pod| pod.side == side)
     }
 
-    pub fn rollout_spec(&self) -> Option<&Rollout> {
+    pub(crate) fn rollout_spec(&self) -> Option<&Rollout> {
         self.spec.rollout.as_ref()
     }
 
-    pub fn steps(&self) -> &[Step] {
+    pub(crate) fn steps(&self) -> &[Step] {
         self.rollout_spec().map(|rollout| rollout.steps.as_slice()).unwrap_or_default()
     }
 
     /// `spec.rollout.steps` as written.
-    pub fn steps_as_written(&self) -> &[Value] {
+    pub(crate) fn steps_as_written(&self) -> &[Value] {
         let steps = self.world.agent.at("/spec/rollout/steps").and_then(Value::as_array);
         steps.map(Vec::as_slice).unwrap_or_default()
     }
 
     /// When all proxies follow the routes. `None` if they already do.
-    pub fn routes_effective_at(&self) -> Option<Timestamp> {
+    pub(crate) fn routes_effective_at(&self) -> Option<Timestamp> {
         let since = self.observed_routes.as_ref()?.since;
         let effective_at = after(since, PROPAGATION_TIME);
         // A watch reports the acceptance, so this retry is only a fallback.
@@ -184,22 +184,22 @@ impl<'a> AgentContext<'a> {
     }
 
     /// Whether the routes have been unchanged for as long as proxies need to follow a change.
-    pub fn have_routes_propagated(&self) -> bool {
+    pub(crate) fn have_routes_propagated(&self) -> bool {
         self.observed_routes.as_ref().is_some_and(|routes| self.now >= after(routes.since, PROPAGATION_TIME))
     }
 
     /// Whether the proxies have refused the split of this rollout, so that stable has all traffic.
-    pub fn is_split_refused(&self) -> bool {
+    pub(crate) fn is_split_refused(&self) -> bool {
         self.route_record.refusal.is_some()
     }
 
     /// The candidate's share in the routes, if all proxies follow them.
-    pub fn effective_weight(&self) -> Option<Weight> {
+    pub(crate) fn effective_weight(&self) -> Option<Weight> {
         self.routes.filter(|_| self.routes_effective_at().is_none())?.weight
     }
 
     /// How many pods both versions have together.
-    pub fn total_replicas(&self) -> u32 {
+    pub(crate) fn total_replicas(&self) -> u32 {
         match &self.spec.autoscaling {
             Some(autoscaling) => scaled_replicas(self, autoscaling),
             None => self.spec.total_replicas(),
@@ -207,12 +207,12 @@ impl<'a> AgentContext<'a> {
     }
 
     /// Whether an agent with a `workloadRef` has `replicas: 0`, so that no version may serve.
-    pub fn is_switched_off(&self) -> bool {
+    pub(crate) fn is_switched_off(&self) -> bool {
         has_workload_ref(&self.world.agent) && self.spec.autoscaling.is_none() && self.total_replicas() == 0
     }
 
     /// How many pods of the candidate's Deployment are available to users.
-    pub fn candidate_available(&self) -> u32 {
+    pub(crate) fn candidate_available(&self) -> u32 {
         self.candidate_deployment
             .as_ref()
             .filter(|_| !self.is_candidate_hidden)
@@ -220,14 +220,14 @@ impl<'a> AgentContext<'a> {
     }
 
     /// Whether the agent needs pods, and only the candidate has an available one.
-    pub fn depends_on_candidate(&self) -> bool {
+    pub(crate) fn depends_on_candidate(&self) -> bool {
         let has_pod = |side| self.deployment(side).is_some_and(|it| it.available.min(it.desired) > 0);
         self.total_replicas() > 0 && has_pod(AgentSide::Candidate) && !has_pod(AgentSide::Stable)
     }
 
     /// Whether the candidate's Deployment is deleted. A Deployment without pods counts as deleted
     /// if the API server refuses to delete it.
-    pub fn is_candidate_gone(&self) -> bool {
+    pub(crate) fn is_candidate_gone(&self) -> bool {
         let Some(deployment) = &self.candidate_deployment else { return true };
         let name = names::candidate_deployment(&self.key.name);
         let has_no_pods = deployment.is_observed && deployment.desired == 0 && deployment.pods == 0;
@@ -241,13 +241,13 @@ impl<'a> AgentContext<'a> {
 
     /// The weight that the candidate is to get: that of its step, unless it takes over or its
     /// traffic is withheld.
-    pub fn granted_weight(&self, rollout: &ActiveRollout) -> Option<Weight> {
+    pub(crate) fn granted_weight(&self, rollout: &ActiveRollout) -> Option<Weight> {
         let desired = self.serving(Some(rollout)).weight().or(rollout.desired_weight(self.total_replicas()));
         if self.withholds_traffic(rollout) || self.is_barred(rollout) { Some(Weight::ZERO) } else { desired }
     }
 
     /// Whether the candidate is on trial, and has no traffic because it cannot be measured.
-    pub fn withholds_traffic(&self, rollout: &ActiveRollout) -> bool {
+    pub(crate) fn withholds_traffic(&self, rollout: &ActiveRollout) -> bool {
         self.state.pods.withholds_traffic()
             && self.serving(Some(rollout)) == Serving::AsPlanned
             && self.state.rollout() == Some(&rollout.id)
@@ -259,7 +259,7 @@ impl<'a> AgentContext<'a> {
     ///
     /// Unlike the status, this omits the stable pods of an undone promotion. Decisions ask whether
     /// the canary Deployment gets traffic, and those pods do not belong to it.
-    pub fn delivered_weight(&self, rollout: &ActiveRollout) -> Weight {
+    pub(crate) fn delivered_weight(&self, rollout: &ActiveRollout) -> Weight {
         let routed = reaching_users(self.routes, self.is_candidate_hidden).and_then(|it| it.weight);
         let routed = routed.or(rollout.routing.weight_without_routes());
         let (stable, candidate) = (self.stable_deployment.as_ref(), self.candidate_deployment.as_ref());
@@ -268,34 +268,34 @@ impl<'a> AgentContext<'a> {
     }
 
     /// How long the number of available candidate pods may stay too small without growing.
-    pub fn progress_deadline(&self) -> SignedDuration {
+    pub(crate) fn progress_deadline(&self) -> SignedDuration {
         progress_deadline(self.edited_object())
     }
 
     /// The freeze that holds rollouts now.
-    pub fn freeze(&self) -> Option<ActiveFreeze> {
+    pub(crate) fn freeze(&self) -> Option<ActiveFreeze> {
         active_freeze(&self.world.blockers.freezes, self.now)
     }
 
     /// Whether people change the agent with commits.
-    pub fn is_in_git(&self) -> bool {
+    pub(crate) fn is_in_git(&self) -> bool {
         matches!(self.world.origin, AgentOrigin::Git(_))
     }
 
     /// Whether a failure ends the rollout. In place it always does, because that moves no traffic.
-    pub fn rolls_back_automatically(&self) -> bool {
+    pub(crate) fn rolls_back_automatically(&self) -> bool {
         !self.mode.runs_pods() || self.edited_object().text("/spec/rollout/rollback/mode") == Some("automatic")
     }
 
     /// Whether the live spec is that of the manifest in git. Otherwise, anybody who may edit
     /// AgentRuntimes can have written it. Always true for agents that are not in git.
-    pub fn is_synced(&self) -> bool {
+    pub(crate) fn is_synced(&self) -> bool {
         !matches!(&self.world.origin, AgentOrigin::Git(git) if git.synced.is_none())
     }
 
     /// The object that people edit: the manifest, or the live object of an agent that is not in
     /// git. Unlike the manifest, the live object can have fields that people added in the cluster.
-    pub fn edited_object(&self) -> &'a Object {
+    pub(crate) fn edited_object(&self) -> &'a Object {
         match &self.world.origin {
             AgentOrigin::Git(GitView { synced: Some(_), manifest: Some(manifest), .. }) => manifest,
             // A manifest that was not applied has not run.
@@ -305,7 +305,7 @@ impl<'a> AgentContext<'a> {
 
     /// An annotation that moves a rollout forward. Only the manifest in git counts, because more
     /// people may edit the live object.
-    pub fn steering(&self, annotation: &str) -> Option<&'a str> {
+    pub(crate) fn steering(&self, annotation: &str) -> Option<&'a str> {
         match &self.world.origin {
             AgentOrigin::Git(git) => git.manifest.as_ref().filter(|_| git.synced.is_some())?.annotation(annotation),
             AgentOrigin::ByHand => self.world.agent.annotation(annotation),
@@ -313,36 +313,36 @@ impl<'a> AgentContext<'a> {
     }
 
     /// The version of stable as people have written it, without the defaults of the API server.
-    pub fn stable_as_edited(&self) -> Version {
+    pub(crate) fn stable_as_edited(&self) -> Version {
         let (references, live) = (Version::references_of(self.edited_object().spec()), &self.stable.written);
         references.with_pods_of(live).with_content(live.content().cloned())
     }
 
     /// Whether all pods of stable run the version in the spec.
-    pub fn is_stable_complete(&self) -> bool {
+    pub(crate) fn is_stable_complete(&self) -> bool {
         self.stable_deployment.as_ref().is_some_and(|deployment| deployment.is_complete(&self.stable.digest))
     }
 
     /// Whether all pods of stable have the track label. Those of an adopted Deployment get it with
     /// their first rolling update, and those of a followed one never do.
-    pub fn has_labelled_pods(&self, state: &RolloutState) -> bool {
+    pub(crate) fn has_labelled_pods(&self, state: &RolloutState) -> bool {
         state.stable.is_some() || !has_workload_ref(&self.world.agent)
     }
 
     /// Whether stable may have pods of another version than that in the spec.
-    pub fn has_old_stable_pods(&self) -> bool {
+    pub(crate) fn has_old_stable_pods(&self) -> bool {
         self.stable_deployment.as_ref().is_some_and(|stable| {
             stable.digest.as_ref() != Some(&self.stable.digest) || !stable.is_observed || stable.pods > stable.updated
         })
     }
 
     /// How many available pods stable has with the version in the spec.
-    pub fn new_stable_pods(&self) -> u32 {
+    pub(crate) fn new_stable_pods(&self) -> u32 {
         self.stable_deployment.as_ref().map_or(0, |stable| stable.available_of(&self.stable.digest))
     }
 
     /// Whether all pods run one of the versions that the agent has now.
-    pub fn has_only_current_pods(&self) -> bool {
+    pub(crate) fn has_only_current_pods(&self) -> bool {
         let on_trial = self.candidate.as_ref().map(|candidate| &candidate.digest);
         self.world.deployments_are_current
             && !self.has_old_stable_pods()
@@ -351,13 +351,13 @@ impl<'a> AgentContext<'a> {
     }
 
     /// Whether stable has `total` pods, and all of them run the version in the spec.
-    pub fn has_all_stable_pods(&self, total: u32) -> bool {
+    pub(crate) fn has_all_stable_pods(&self, total: u32) -> bool {
         self.is_stable_complete() && self.stable_deployment.as_ref().is_some_and(|stable| stable.desired == total)
     }
 
     /// Whether the promotion of `rollout` may already be on the config branch: its push has
     /// started, or Serin does not know the state of git yet. No rollback waits out an outage.
-    pub fn may_be_promoted(&self, rollout: &ActiveRollout) -> bool {
+    pub(crate) fn may_be_promoted(&self, rollout: &ActiveRollout) -> bool {
         let AgentOrigin::Git(git) = &self.world.origin else { return false };
         match &git.decision {
             DecisionProgress::Pushing { rollout: pushed, .. } if pushed.as_ref() == Some(&rollout.id) => true,
@@ -375,7 +375,7 @@ impl<'a> AgentContext<'a> {
 }
 
 /// The error message for a name that an object of another owner has.
-pub fn name_taken(key: &ObjectKey) -> String {
+pub(crate) fn name_taken(key: &ObjectKey) -> String {
     format!("{key} already exists and does not belong to this agent; delete it or rename the agent")
 }
 

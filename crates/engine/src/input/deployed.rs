@@ -78,12 +78,12 @@ impl ReleaseId {
     }
 
     /// How the message of `Released` ends.
-    pub fn suffix(&self) -> String {
+    pub(crate) fn suffix(&self) -> String {
         format!(" (release {self})")
     }
 
     /// The `text` of the condition `Released`, if it is about this release.
-    pub fn without_suffix<'a>(&self, text: &'a str) -> Option<&'a str> {
+    pub(crate) fn without_suffix<'a>(&self, text: &'a str) -> Option<&'a str> {
         text.strip_suffix(&self.suffix())
     }
 }
@@ -119,7 +119,7 @@ impl ToolObjects {
     }
 
     /// Whether the tool's Deployment exists, and is not being deleted.
-    pub fn has_deployment(&self) -> bool {
+    pub(crate) fn has_deployment(&self) -> bool {
         self.deployment.as_ref().is_some_and(|live| !live.is_terminating())
     }
 
@@ -129,17 +129,17 @@ impl ToolObjects {
     }
 
     /// Whether the tool's Deployment has pods, and all of them are available.
-    pub fn has_pods(&self) -> bool {
+    pub(crate) fn has_pods(&self) -> bool {
         self.deployment.as_ref().is_some_and(|live| Deployment::read(live).has_all_pods())
     }
 
-    pub fn tool_name(&self) -> &'static str {
+    pub(crate) fn tool_name(&self) -> &'static str {
         let tool = self.deployment.as_deref().and_then(DeployTool::of);
         tool.map_or("your deployment tool", |tool| tool.name())
     }
 
     /// KEDA would wake the tool's Deployment, and two autoscalers of the same pods both stop.
-    pub fn rival_autoscaler(&self) -> Option<String> {
+    pub(crate) fn rival_autoscaler(&self) -> Option<String> {
         let key = self.autoscaler.as_ref()?;
         Some(format!(
             "{key} scales the followed Deployment; remove it, and set `runtime.autoscaling` of the agent instead"

@@ -15,33 +15,33 @@ use serin_base::object::{Object, ObjectKey};
 pub struct Deployment {
     pub uid: Uid,
     /// The version that its pod template runs.
-    pub digest: Option<Digest>,
+    pub(crate) digest: Option<Digest>,
     /// `spec.replicas`.
     pub desired: u32,
     /// `status.replicas`.
-    pub pods: u32,
+    pub(crate) pods: u32,
     /// `status.availableReplicas`.
     pub available: u32,
     /// `status.readyReplicas`.
     pub ready: u32,
     /// `status.updatedReplicas`: pods of the newest template.
-    pub updated: u32,
+    pub(crate) updated: u32,
     /// Whether the status is about the newest spec.
-    pub is_observed: bool,
+    pub(crate) is_observed: bool,
     /// Whether Kubernetes reports `ProgressDeadlineExceeded`.
     pub has_exceeded_deadline: bool,
     /// The condition `ReplicaFailure`.
-    pub refusal: Option<PodRefusal>,
-    pub is_terminating: bool,
+    pub(crate) refusal: Option<PodRefusal>,
+    pub(crate) is_terminating: bool,
     /// Whether it stays only until its pods have terminated.
     pub is_retired: bool,
 }
 
 /// The API server refuses the pods of a Deployment, for example because of a quota.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PodRefusal {
-    pub why: String,
-    pub since: Timestamp,
+pub(crate) struct PodRefusal {
+    pub(crate) why: String,
+    pub(crate) since: Timestamp,
 }
 
 impl Deployment {
@@ -73,12 +73,12 @@ impl Deployment {
     }
 
     /// Whether a quota has no room for its pods.
-    pub fn is_over_quota(&self) -> bool {
+    pub(crate) fn is_over_quota(&self) -> bool {
         self.refusal.as_ref().is_some_and(|refusal| refusal.why.contains("exceeded quota"))
     }
 
     /// Whether an admission policy seems to refuse its pods for their `imagePullPolicy`.
-    pub fn has_refused_pull_policy(&self) -> bool {
+    pub(crate) fn has_refused_pull_policy(&self) -> bool {
         let mentions_pull = |refusal: &PodRefusal| refusal.why.to_lowercase().contains("pull");
         !self.is_over_quota() && self.refusal.as_ref().is_some_and(mentions_pull)
     }
@@ -95,7 +95,7 @@ impl Deployment {
 
     /// How many available pods run `digest` for certain. During a rolling update, each pod of an
     /// old template may be an available one.
-    pub fn available_of(&self, digest: &Digest) -> u32 {
+    pub(crate) fn available_of(&self, digest: &Digest) -> u32 {
         if self.digest.as_ref() != Some(digest) || !self.is_observed {
             return 0;
         }
@@ -103,12 +103,12 @@ impl Deployment {
     }
 
     /// How many pods have an earlier template.
-    pub fn old_pods(&self) -> u32 {
+    pub(crate) fn old_pods(&self) -> u32 {
         self.pods.saturating_sub(self.updated)
     }
 
     /// Whether it has exactly the desired pods, all of them available and running `digest`.
-    pub fn is_complete(&self, digest: &Digest) -> bool {
+    pub(crate) fn is_complete(&self, digest: &Digest) -> bool {
         self.digest.as_ref() == Some(digest)
             && self.is_observed
             && self.updated == self.desired
@@ -139,7 +139,7 @@ fn own<'a>(agent: &Object, live: &'a [Arc<Object>], key: &ObjectKey) -> Option<&
 ///
 /// `promoted` is the number of available stable pods that run this version. `routed` is the share
 /// that routes give to the candidate. Without routes, all pods get the same share.
-pub fn delivered_weight(
+pub(crate) fn delivered_weight(
     stable: Option<&Deployment>,
     candidate: Option<&Deployment>,
     promoted: u32,

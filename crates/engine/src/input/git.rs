@@ -22,7 +22,7 @@ pub enum AgentOrigin {
 impl AgentOrigin {
     /// Returns `commit` if the fetched branch contains it. Otherwise, for example after a force
     /// push, returns the synced commit.
-    pub fn on_branch(&self, commit: CommitSha) -> CommitSha {
+    pub(crate) fn on_branch(&self, commit: CommitSha) -> CommitSha {
         match self {
             Self::Git(GitView { synced: Some(synced), ancestors, .. }) if !ancestors.contains(&commit) => {
                 synced.clone()
@@ -40,7 +40,7 @@ impl AgentOrigin {
     }
 
     /// Whether Serin cannot push to the repository.
-    pub fn is_read_only(&self) -> bool {
+    pub(crate) fn is_read_only(&self) -> bool {
         matches!(self, Self::Git(GitView { decision: DecisionProgress::ReadOnly | DecisionProgress::Elsewhere, .. }))
     }
 
@@ -50,7 +50,7 @@ impl AgentOrigin {
     }
 
     /// Whether the promotion or rollback of a rollout does not reach git until a person acts.
-    pub fn has_blocked_decision(&self) -> bool {
+    pub(crate) fn has_blocked_decision(&self) -> bool {
         matches!(self, Self::Git(GitView { decision: DecisionProgress::Blocked { rollout: Some(_), .. }, .. }))
     }
 }
@@ -88,7 +88,6 @@ pub struct PendingEdit {
 /// Where an edit stands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EditStage {
-    /// It is the candidate.
     Candidate,
     /// The manifest also has a candidate, which is rolled out first.
     Waiting,
@@ -97,7 +96,6 @@ pub enum EditStage {
 /// A commit without a candidate. A later commit has added a candidate again.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CandidateRemoval {
-    /// The commit.
     pub commit: CommitSha,
     /// Whether the spec had the version of the candidate in this commit, and no longer has it.
     pub is_reverted_promotion: bool,
@@ -161,7 +159,7 @@ pub enum DecisionProgress {
 
 impl DecisionProgress {
     /// Why the decision about `rollout` is not on the config branch yet, if there is a reason.
-    pub fn obstacle(&self, rollout: Option<&RolloutId>) -> Option<&str> {
+    pub(crate) fn obstacle(&self, rollout: Option<&RolloutId>) -> Option<&str> {
         match self {
             Self::Pending { rollout: other, why }
             | Self::Pushing { rollout: other, why }
@@ -189,14 +187,12 @@ pub struct OverlayView {
 pub struct MovedBase {
     /// Its newest pack and version.
     pub title: String,
-    /// Its spec.
     pub spec: Value,
 }
 
 /// A person has stopped a rollout on the git host. It can only take traffic away.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Veto {
-    /// The rollout.
     pub rollout: RolloutId,
     /// How.
     pub reason: RollbackReason,

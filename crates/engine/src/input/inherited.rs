@@ -8,11 +8,11 @@ use serin_workload::AgentSide;
 
 impl AgentContext<'_> {
     /// The inherited pods that a Service reaches while the candidate is behind its gate.
-    pub fn serving_inherited_pods(&self) -> u32 {
+    pub(crate) fn serving_inherited_pods(&self) -> u32 {
         if self.keeps_inherited_pods { self.ready_inherited_pods() } else { 0 }
     }
 
-    pub fn ready_inherited_pods(&self) -> u32 {
+    pub(crate) fn ready_inherited_pods(&self) -> u32 {
         let ready = self.inherited_pods.iter().filter(|pod| pod.state == PodState::Ready && !pod.is_gated());
         ready.fold(0, |count, _| count + 1)
     }

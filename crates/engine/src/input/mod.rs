@@ -1,9 +1,9 @@
 //! The observations about one agent. `world` has the objects as `reconcile` has read them, and
 //! `context` has them parsed, with all references resolved.
 
-pub mod canary;
+pub(crate) mod canary;
 pub mod app;
-pub mod context;
+pub(crate) mod context;
 pub mod deployed;
 pub mod deployment;
 pub mod freeze;
@@ -11,8 +11,8 @@ pub mod git;
 pub mod pod;
 mod inherited;
 mod readiness_gate;
-pub mod routes;
-pub mod serving;
+pub(crate) mod routes;
+pub(crate) mod serving;
 mod templates;
-pub mod version;
+pub(crate) mod version;
 pub mod world;

@@ -11,7 +11,7 @@ use serin_workload::AgentSide;
 
 impl Pod<'_> {
     /// Whether Serin's gate keeps it from becoming ready.
-    pub fn is_gated(&self) -> bool {
+    pub(crate) fn is_gated(&self) -> bool {
         has_traffic_gate(self.object.spec())
             && self.object.condition(TRAFFIC_GATE).is_none_or(|gate| gate["status"] != "True")
     }
@@ -19,7 +19,7 @@ impl Pod<'_> {
 
 impl AgentContext<'_> {
     /// Whether the template of the candidate has the gate, or will have it.
-    pub fn has_gate(&self) -> bool {
+    pub(crate) fn has_gate(&self) -> bool {
         if self.isolation != Isolation::ReadinessGate {
             return false;
         }
@@ -29,7 +29,7 @@ impl AgentContext<'_> {
     }
 
     /// Whether the steps give the candidate no traffic now.
-    pub fn lacks_weight(&self, rollout: &ActiveRollout) -> bool {
+    pub(crate) fn lacks_weight(&self, rollout: &ActiveRollout) -> bool {
         self.withholds_traffic(rollout)
             || self.is_barred(rollout)
             || matches!(rollout.phase, Phase::Stepping(_))

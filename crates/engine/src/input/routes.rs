@@ -15,19 +15,19 @@ pub struct LiveRoutes {
     /// The candidate's share. `None`: the traffic is spread evenly over all pods.
     pub weight: Option<Weight>,
     /// Their rules for headers.
-    pub added: AddedRules,
+    pub(crate) added: AddedRules,
     /// Whether the proxies have accepted the routes. `true` if the proxies do not report that.
-    pub is_accepted: bool,
+    pub(crate) is_accepted: bool,
 }
 
 impl LiveRoutes {
     /// Routes with this weight and nothing else.
-    pub fn with(weight: Option<Weight>) -> Self {
+    pub(crate) fn with(weight: Option<Weight>) -> Self {
         Self { weight, added: AddedRules::default(), is_accepted: true }
     }
 
     /// The share that is delivered for certain.
-    pub fn delivered(self) -> Option<Weight> {
+    pub(crate) fn delivered(self) -> Option<Weight> {
         if self.is_accepted { self.weight } else { Some(Weight::ZERO) }
     }
 }
@@ -36,11 +36,11 @@ impl LiveRoutes {
 #[derive(Clone, Debug, Default)]
 pub struct RoutingFindings {
     /// What needs a person.
-    pub problem: Option<String>,
+    pub(crate) problem: Option<String>,
     /// Why some users do not get the weight, although their requests succeed.
-    pub bypasses: Vec<String>,
+    pub(crate) bypasses: Vec<String>,
     /// What does not change the weight, or could not be checked.
-    pub warnings: Vec<String>,
+    pub(crate) warnings: Vec<String>,
 }
 
 /// Whether the Service of `agent`, which is among `live`, keeps all users from the candidate.
@@ -49,7 +49,7 @@ pub fn hides_candidate(agent: &Object, live: &[Arc<Object>]) -> bool {
 }
 
 /// The Service of `agent`, if it selects only stable.
-pub fn narrowed_service<'a>(agent: &Object, live: &'a [Arc<Object>]) -> Option<&'a Arc<Object>> {
+pub(crate) fn narrowed_service<'a>(agent: &Object, live: &'a [Arc<Object>]) -> Option<&'a Arc<Object>> {
     let key = ObjectKey::new(Kind::SERVICE, agent.namespace(), service_name(agent));
     let service = live.iter().find(|object| object.is_named_by(&key));
     let service = service.filter(|service| agent.uid().is_some_and(|uid| service.is_controlled_by(&uid)));

@@ -33,7 +33,7 @@ const START_PATIENCE: SignedDuration = SignedDuration::from_mins(1);
 
 /// Who serves, and why.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Serving<'a> {
+pub(crate) enum Serving<'a> {
     /// Stable serves, and the candidate gets the weight of its step.
     AsPlanned,
     /// Stable has given no answer `since` then, so the candidate takes all traffic after its tests.
@@ -48,7 +48,7 @@ pub enum Serving<'a> {
 
 /// A fault of a stable version that still serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum StableDefect {
+pub(crate) enum StableDefect {
     /// It keeps giving server errors in a case that the candidate answers.
     FailsCase,
     CannotStartPods,
@@ -56,7 +56,7 @@ pub enum StableDefect {
 
 /// Whether stable could take the traffic now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum StableHealth {
+pub(crate) enum StableHealth {
     Works,
     /// A test message is about to tell.
     Pending,
@@ -70,7 +70,7 @@ pub enum StableHealth {
 
 /// Who serves in place of a stable version that is cut off or down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Substitute {
+pub(crate) enum Substitute {
     /// The candidate gets this weight instead of that of its step, even before its tests end.
     Candidate(Weight),
     /// The candidate serves until stable has its version.
@@ -85,7 +85,7 @@ pub enum Substitute {
 
 impl Serving<'_> {
     /// `None`: no candidate serves before its tests.
-    pub fn substitute(self) -> Option<Substitute> {
+    pub(crate) fn substitute(self) -> Option<Substitute> {
         match self {
             Self::StableCutOff { substitute, .. } | Self::StableDown { substitute, .. } => Some(substitute),
             Self::AsPlanned | Self::StableSilent { .. } => None,
@@ -93,13 +93,13 @@ impl Serving<'_> {
     }
 
     /// The weight that replaces that of the step.
-    pub fn weight(self) -> Option<Weight> {
+    pub(crate) fn weight(self) -> Option<Weight> {
         let Substitute::Candidate(weight) = self.substitute()? else { return None };
         Some(weight)
     }
 
     /// Whether the Service still sends requests to the stable pods.
-    pub fn reaches_stable(self) -> bool {
+    pub(crate) fn reaches_stable(self) -> bool {
         match self {
             Self::StableCutOff { cause: CutOff::Selector | CutOff::PortName(_), .. } => false,
             Self::StableCutOff { cause: CutOff::PortNumber(_), .. }
@@ -119,7 +119,7 @@ pub(super) enum StableFault {
 
 impl AgentContext<'_> {
     /// Who serves during this `rollout`, or without one.
-    pub fn serving(&self, rollout: Option<&ActiveRollout>) -> Serving<'_> {
+    pub(crate) fn serving(&self, rollout: Option<&ActiveRollout>) -> Serving<'_> {
         match &self.stable_fault {
             None => Serving::AsPlanned,
             Some(StableFault::Silent { since }) => Serving::StableSilent { since: *since },
@@ -129,7 +129,7 @@ impl AgentContext<'_> {
     }
 
     /// Ends the stand-in, unless the next `state` has a candidate that a person still wants.
-    pub fn expire_stand_in(&self, state: &mut RolloutState) {
+    pub(crate) fn expire_stand_in(&self, state: &mut RolloutState) {
         let goes_on = state.active.as_ref().is_some_and(|rollout| match rollout.phase {
             _ if !self.runs_baseline_of(rollout) => false,
             Phase::RollingBack { reason } => reason.is_replacement() && self.candidate.is_some(),
@@ -142,7 +142,12 @@ impl AgentContext<'_> {
 
     /// Why a failed candidate serves in place of a stable version with this `health`. It does not
     /// after a failed required case, during a freeze, or before an approval.
-    pub fn stand_in(&self, rollout: &ActiveRollout, health: StableHealth, state: &RolloutState) -> Option<StandIn> {
+    pub(crate) fn stand_in(
+        &self,
+        rollout: &ActiveRollout,
+        health: StableHealth,
+        state: &RolloutState,
+    ) -> Option<StandIn> {
         if state.pods.timers.failure.as_ref().is_some_and(|failure| failure.evidence.has_required_case) {
             return None;
         }
@@ -160,7 +165,7 @@ impl AgentContext<'_> {
         }
     }
 
-    pub fn stable_defect(&self, rollout: &ActiveRollout) -> Option<StableDefect> {
+    pub(crate) fn stable_defect(&self, rollout: &ActiveRollout) -> Option<StableDefect> {
         if !self.runs_baseline_of(rollout) {
             return None;
         }
@@ -172,7 +177,7 @@ impl AgentContext<'_> {
     }
 
     /// Whether new stable pods fail, for another reason than a lack of capacity.
-    pub fn cannot_start_stable_pods(&self) -> bool {
+    pub(crate) fn cannot_start_stable_pods(&self) -> bool {
         let Some((objects, stable)) = self.world.other_tool.as_ref().zip(self.stable_deployment.as_ref()) else {
             return false;
         };
@@ -186,28 +191,28 @@ impl AgentContext<'_> {
     }
 
     /// The failure of this `rollout`, while its rollback waits.
-    pub fn held_failure(&self, rollout: &ActiveRollout) -> Option<&HeldFailure> {
+    pub(crate) fn held_failure(&self, rollout: &ActiveRollout) -> Option<&HeldFailure> {
         let is_current = self.state.rollout() == Some(&rollout.id) && rollout.is_on_trial();
         if is_current { self.state.pods.timers.failure.as_deref() } else { None }
     }
 
     /// Whether the candidate has failed, and keeps a pod without traffic.
-    pub fn is_barred(&self, rollout: &ActiveRollout) -> bool {
+    pub(crate) fn is_barred(&self, rollout: &ActiveRollout) -> bool {
         self.held_failure(rollout).is_some_and(|failure| failure.is_barred)
     }
 
     /// Whether stable still has the template from before the promotion of this `rollout`.
-    pub fn runs_baseline_of(&self, rollout: &ActiveRollout) -> bool {
+    pub(crate) fn runs_baseline_of(&self, rollout: &ActiveRollout) -> bool {
         self.stable_deployment.as_ref().is_some_and(|stable| stable.digest.as_ref() == Some(&rollout.stable))
     }
 
     /// Why the Service cannot reach the pods of a version.
-    pub fn cut_off(&self, side: AgentSide) -> Option<CutOff> {
+    pub(crate) fn cut_off(&self, side: AgentSide) -> Option<CutOff> {
         pod_source(&self.world.agent).template()?.cuts_off(self.live_template(side))
     }
 
     /// The value of `StableCheck::occasion` with this rollout in progress.
-    pub fn occasion(&self, rollout: Option<&ActiveRollout>) -> String {
+    pub(crate) fn occasion(&self, rollout: Option<&ActiveRollout>) -> String {
         let version = &self.candidate.as_ref().unwrap_or(&self.stable).digest;
         let cause = rollout.map_or(version.as_str(), |rollout| rollout.id.as_str());
         match self.last_restart(AgentSide::Stable) {
@@ -217,7 +222,7 @@ impl AgentContext<'_> {
     }
 
     /// The index of the first pause without a duration, from the current step on.
-    pub fn next_approval(&self, rollout: &ActiveRollout) -> Option<usize> {
+    pub(crate) fn next_approval(&self, rollout: &ActiveRollout) -> Option<usize> {
         (rollout.steps_done()?..self.steps().len()).find(|index| self.steps()[*index] == Step::Pause(Pause::Indefinite))
     }
 

@@ -20,37 +20,37 @@ use serin_base::object::{Kind, Object, ObjectKey};
 
 /// A version of an agent, with its references resolved.
 #[derive(Clone, Debug)]
-pub struct AgentVersion {
-    pub written: Version,
-    pub digest: Digest,
+pub(crate) struct AgentVersion {
+    pub(crate) written: Version,
+    pub(crate) digest: Digest,
     title: String,
     /// The first image or content of a candidate that differs from stable.
-    pub difference: Option<String>,
-    pub pack_ref: PromptPackRef,
+    pub(crate) difference: Option<String>,
+    pub(crate) pack_ref: PromptPackRef,
     /// The version as the pack writes it, or as pinned if there is no such pack. With a
     /// `workloadRef`, the image.
-    pub release: Option<String>,
+    pub(crate) release: Option<String>,
     /// `None` with a `workloadRef`.
-    pub pack: Result<Option<Arc<Object>>, UnresolvedReference>,
-    pub providers: Result<Vec<NamedProvider>, UnresolvedReference>,
-    pub registry_ref: Option<ToolRegistryRef>,
+    pub(crate) pack: Result<Option<Arc<Object>>, UnresolvedReference>,
+    pub(crate) providers: Result<Vec<NamedProvider>, UnresolvedReference>,
+    pub(crate) registry_ref: Option<ToolRegistryRef>,
     /// `None` without a reference, or if the CRD is not installed.
-    pub registry: Result<Option<Arc<Object>>, UnresolvedReference>,
+    pub(crate) registry: Result<Option<Arc<Object>>, UnresolvedReference>,
 }
 
 /// A Provider with its name in the spec. Without an object if the CRD is not installed: the name is
 /// then passed to the pods unchecked.
-pub type NamedProvider = (String, Option<Arc<Object>>);
+pub(crate) type NamedProvider = (String, Option<Arc<Object>>);
 
 /// A reference to an object that does not exist or cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct UnresolvedReference {
-    pub reason: Reason,
-    pub message: String,
+pub(crate) struct UnresolvedReference {
+    pub(crate) reason: Reason,
+    pub(crate) message: String,
 }
 
 /// The two versions that the engine works with: that of stable, and the one on trial.
-pub fn read_versions(world: &World) -> (AgentVersion, Option<AgentVersion>) {
+pub(crate) fn read_versions(world: &World) -> (AgentVersion, Option<AgentVersion>) {
     let live = world.agent.as_ref();
     let references = Version::references_of(live.spec());
     let stable = match &world.origin {
@@ -77,7 +77,7 @@ pub fn read_versions(world: &World) -> (AgentVersion, Option<AgentVersion>) {
 
 impl AgentVersion {
     /// What the state records about this version as a candidate.
-    pub fn to_candidate(&self) -> CandidateVersion {
+    pub(crate) fn to_candidate(&self) -> CandidateVersion {
         let PromptPackRef { name, version, track } = &self.pack_ref;
         let image = self.release.as_deref().filter(|_| name.is_empty());
         let label = image.or(version.as_deref()).or(track.map(PackTrack::as_str)).unwrap_or(name);
@@ -93,7 +93,7 @@ impl AgentVersion {
     }
 
     /// Finds the objects that a version refers to. The result has no title.
-    pub fn resolve(world: &World, written: Version) -> Self {
+    pub(crate) fn resolve(world: &World, written: Version) -> Self {
         let (namespace, pack_ref, registry_ref) = (world.agent.namespace(), written.pack_ref(), written.registry_ref());
         let copied = written.pack_content().and_then(ContentItem::as_pack).map(Arc::new);
         let pack = copied
@@ -140,19 +140,19 @@ impl AgentVersion {
     }
 
     /// Its name for people, such as `support-pack 2.0.0` or `image bot:1.4 (was 1.3)`.
-    pub fn title(&self) -> String {
+    pub(crate) fn title(&self) -> String {
         self.title.clone()
     }
 
     /// The first reference that cannot be used.
-    pub fn unresolved(&self) -> Option<&UnresolvedReference> {
+    pub(crate) fn unresolved(&self) -> Option<&UnresolvedReference> {
         let (pack, providers, registry) = (self.pack.as_ref(), self.providers.as_ref(), self.registry.as_ref());
         pack.err().or(providers.err()).or(registry.err())
     }
 }
 
 /// Refuses a pack that its own controller found to be invalid.
-pub fn usable_pack(pack: &Arc<Object>) -> Result<Arc<Object>, UnresolvedReference> {
+pub(crate) fn usable_pack(pack: &Arc<Object>) -> Result<Arc<Object>, UnresolvedReference> {
     match prompt_pack::PromptPack::read(pack).rejected {
         Some(message) => Err(UnresolvedReference { reason: Reason::PromptPackInvalid, message }),
         None => Ok(Arc::clone(pack)),

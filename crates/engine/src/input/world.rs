@@ -206,7 +206,7 @@ impl World {
     }
 
     /// Whether the cluster has an optional kind.
-    pub fn serves(&self, kind: &Kind) -> bool {
+    pub(crate) fn serves(&self, kind: &Kind) -> bool {
         !self.server.missing_kinds.contains(kind)
     }
 
@@ -221,7 +221,7 @@ impl World {
     }
 
     /// The live Service of the agent, whoever owns it.
-    pub fn service(&self) -> Option<&Arc<Object>> {
+    pub(crate) fn service(&self) -> Option<&Arc<Object>> {
         match &self.other_tool {
             Some(objects) => objects.service.as_ref(),
             None => self.live(&Kind::SERVICE, service_name(&self.agent)),
@@ -234,7 +234,7 @@ impl World {
     }
 
     /// The live objects of the agent, and those of the user that it refers to.
-    pub fn objects(&self) -> impl Iterator<Item = &Arc<Object>> {
+    pub(crate) fn objects(&self) -> impl Iterator<Item = &Arc<Object>> {
         self.live.iter().chain(&self.routers.user_objects)
     }
 
@@ -256,7 +256,7 @@ impl World {
     }
 
     /// Another agent that the agent calls.
-    pub fn peer(&self, agent: &AgentKey) -> Option<&Arc<Object>> {
+    pub(crate) fn peer(&self, agent: &AgentKey) -> Option<&Arc<Object>> {
         self.references.peers.iter().find(|peer| peer.namespace() == agent.namespace && peer.name() == agent.name)
     }
 }

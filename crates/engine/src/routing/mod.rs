@@ -8,7 +8,7 @@
 //! 3. Add its field below `trafficRouting` to the CRD of AgentRuntimes.
 //! 4. Add its permissions to `rbac.yaml` of the chart, and render `deploy/kustomize` again.
 
-pub mod gateway;
+pub(crate) mod gateway;
 pub mod istio;
 pub mod owned_fields;
 mod router;
@@ -26,8 +26,10 @@ use serin_base::ids::AgentKey;
 use serin_base::object::{Object, ObjectKey, short_hash};
 use serin_workload::{AgentSide, version_keys};
 
-pub use crate::state::routing::Replicas;
-pub use router::{RelatedLookup, RouteChanges, RoutedAgent, Router, RouterKind, RouterLookup, SeenRoutes};
+pub(crate) use router::RouteChanges;
+pub use router::RoutedAgent;
+pub use router::SeenRoutes;
+pub use router::{RelatedLookup, Router, RouterKind, RouterLookup};
 
 /// All routers. After a change of its mode, an agent can have the routes of several routers. Serin
 /// then reads its weight from the first of them in this list.
@@ -41,7 +43,7 @@ pub fn router_of(agent: &Object) -> &'static dyn Router {
 
 /// Whether the Service of an agent has to select only stable, because its router has other ways to
 /// the candidate.
-pub fn bypasses_service(agent: &Object, state: &RolloutState) -> bool {
+pub(crate) fn bypasses_service(agent: &Object, state: &RolloutState) -> bool {
     state.routing().map_or_else(|| router_of(agent).bypasses_service(), |routing| routing.bypasses_service())
 }
 
@@ -52,7 +54,7 @@ pub fn own_keys(agent: &AgentKey) -> impl Iterator<Item = ObjectKey> {
 }
 
 /// Adds what the routers know about an agent.
-pub fn observe(mut agent: AgentContext<'_>) -> AgentContext<'_> {
+pub(crate) fn observe(mut agent: AgentContext<'_>) -> AgentContext<'_> {
     let (world, state) = (agent.world, &agent.state);
     let seen = SeenRoutes::read(RoutedAgent { object: &world.agent, state, spec: Some(&agent.spec) }, world.objects());
     agent.routes = seen.routes;

@@ -50,10 +50,10 @@ impl KeptFields for RoutedFields {
 
 /// What a router needs to write the split of a live route again.
 #[derive(Clone, Copy)]
-pub struct LiveSplit<'a> {
-    pub agent: &'a AgentKey,
+pub(crate) struct LiveSplit<'a> {
+    pub(crate) agent: &'a AgentKey,
     /// The rollout in progress, and the headers by which it routes.
-    pub headers: Option<(&'a RolloutId, &'a HeaderRouting)>,
+    pub(crate) headers: Option<(&'a RolloutId, &'a HeaderRouting)>,
 }
 
 impl LiveSplit<'_> {

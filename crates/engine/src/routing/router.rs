@@ -40,20 +40,20 @@ pub struct RoutedAgent<'a> {
 #[derive(Default)]
 pub struct SeenRoutes {
     pub routes: Option<LiveRoutes>,
-    pub content: Vec<Value>,
+    pub(crate) content: Vec<Value>,
 }
 
 /// The desired objects of a router. An object that is already live is not written again.
 #[derive(Default)]
 pub struct RouteChanges {
     /// The objects of the agent, in the order in which to apply them.
-    pub own: Vec<(Stage, Object)>,
+    pub(crate) own: Vec<(Stage, Object)>,
     /// Objects of the agent that are deleted.
-    pub obsolete: Vec<ObjectKey>,
+    pub(crate) obsolete: Vec<ObjectKey>,
     /// Objects of the user, with the changes of Serin.
-    pub edited: Vec<(Stage, Object)>,
+    pub(crate) edited: Vec<(Stage, Object)>,
     /// Why the proxies do not follow the live routes.
-    pub problem: Option<String>,
+    pub(crate) problem: Option<String>,
 }
 
 /// Objects that a router reads for an agent, besides its own and those of the user.
@@ -172,7 +172,7 @@ pub trait Router: Sync {
 
 impl dyn Router {
     /// Whether the spec of an agent has the field of this router.
-    pub fn is_named_by(&self, agent: &Object) -> bool {
+    pub(crate) fn is_named_by(&self, agent: &Object) -> bool {
         self.field().and_then(|field| agent.at(field)).is_some_and(|value| !value.is_null())
     }
 

@@ -60,7 +60,7 @@ impl Release {
 
 /// Records the release that stable runs with all its pods. Every agent with rollouts does this,
 /// because it cannot know whether another agent waits for it.
-pub fn record_release(agent: &AgentContext<'_>, state: &mut RolloutState) {
+pub(crate) fn record_release(agent: &AgentContext<'_>, state: &mut RolloutState) {
     let Some(release) = Release::of(agent, &agent.stable) else { return };
     let runs = state.release_runs();
     let is_known = runs.last().and_then(Option::as_ref).is_some_and(|run| run.release == release);
@@ -81,7 +81,7 @@ pub fn record_release(agent: &AgentContext<'_>, state: &mut RolloutState) {
 }
 
 /// Records that the candidate with this digest is rejected.
-pub fn record_rejection(agent: &AgentContext<'_>, state: &mut RolloutState, digest: &Digest) {
+pub(crate) fn record_rejection(agent: &AgentContext<'_>, state: &mut RolloutState, digest: &Digest) {
     let candidate = agent.candidate.as_ref().filter(|candidate| candidate.digest == *digest);
     let release = candidate.and_then(|candidate| Release::of(agent, candidate));
     if release != Release::of(agent, &agent.stable)
@@ -109,7 +109,7 @@ pub(super) fn note_retry(agent: &AgentContext<'_>, state: &mut RolloutState) {
 }
 
 /// Why the candidate still waits for the earlier stage. `None`: it does not.
-pub fn why_held(agent: &AgentContext<'_>, candidate: &AgentVersion) -> Option<WaitReason> {
+pub(crate) fn why_held(agent: &AgentContext<'_>, candidate: &AgentVersion) -> Option<WaitReason> {
     let rule = agent.rollout_spec()?.after.as_ref()?;
     if matches!(agent.world.blockers.earlier_stage, EarlierStage::Itself) {
         return None;

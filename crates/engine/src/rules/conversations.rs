@@ -130,7 +130,7 @@ impl StableQuestion<'_> {
 }
 
 /// The Secrets with which the tests of an agent authenticate.
-pub fn test_secrets(agent: &AgentContext<'_>) -> BTreeSet<String> {
+pub(crate) fn test_secrets(agent: &AgentContext<'_>) -> BTreeSet<String> {
     let template = |name: &str| agent.world.analysis.templates.as_ref()?.get(name)?.clone().ok();
     let built_in = built_in_arguments(&agent.key, &agent.stable, agent.candidate.as_ref());
     queries_of(&agent.world.agent, template, built_in).into_iter().filter_map(|query| query.secret).collect()

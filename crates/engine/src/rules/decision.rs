@@ -24,7 +24,7 @@ use serin_manifest::decision::{Decision, Outcome};
 /// removed when no rollout is in progress, and also during its promotion. `trigger` decides about
 /// new versions. If nothing else is due, an overlay follows its base. No decision is due before the
 /// state that leads to it is recorded.
-pub fn due(agent: &AgentContext<'_>, next: &Transition) -> Option<Decision> {
+pub(crate) fn due(agent: &AgentContext<'_>, next: &Transition) -> Option<Decision> {
     // Measurements in the background and deliveries go on while a decision waits for git.
     let (background, untold) = (agent.state.background.clone(), agent.state.untold.clone());
     if agent.state != (RolloutState { background, untold, ..next.state.with_observations_of(&agent.state) }) {
@@ -70,7 +70,7 @@ fn about_version(agent: &AgentContext<'_>, next: &Transition) -> Option<Decision
 }
 
 /// The rollback of the candidate in the spec, if it was rejected.
-pub fn rollback(agent: &AgentContext<'_>, state: &RolloutState) -> Option<Decision> {
+pub(crate) fn rollback(agent: &AgentContext<'_>, state: &RolloutState) -> Option<Decision> {
     let rejected = state.rejection(&agent.candidate.as_ref()?.digest)?;
     if state.has_undeployed_revert() {
         return None;

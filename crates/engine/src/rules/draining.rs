@@ -25,7 +25,7 @@ const DEFAULT_TIMEOUT: SignedDuration = SignedDuration::from_mins(10);
 const INTERVAL: SignedDuration = SignedDuration::from_secs(5);
 
 /// What the removal of the pods of `side` waits for. `None`: they can go.
-pub fn wait(agent: &AgentContext<'_>, rollout: &ActiveRollout, side: AgentSide) -> Option<Wait> {
+pub(crate) fn wait(agent: &AgentContext<'_>, rollout: &ActiveRollout, side: AgentSide) -> Option<Wait> {
     let routed = agent.observed_routes.as_ref().filter(|_| rollout.phase == Phase::Promoting)?;
     let end = after(routed.since, timeout(agent));
     let target = MeasurementTarget {

@@ -62,7 +62,7 @@ pub(super) fn next(agent: &AgentContext<'_>, state: &RolloutState) -> ImageRecor
 
 /// Whether the tags have to be pulled again. Without a known digest, a pull
 /// could not tell a new image from the rejected or the stable one.
-pub fn awaits_pull(agent: &AgentContext<'_>, record: &ImageRecord) -> bool {
+pub(crate) fn awaits_pull(agent: &AgentContext<'_>, record: &ImageRecord) -> bool {
     if !agent.safeguards.maintains_stable || record.pulled_after == pull_cause(agent) && !record.needs_pull {
         return false;
     }
@@ -71,7 +71,7 @@ pub fn awaits_pull(agent: &AgentContext<'_>, record: &ImageRecord) -> bool {
 }
 
 /// The pull that is due, for an agent without a rollout.
-pub fn due_pull(agent: &AgentContext<'_>, record: &ImageRecord) -> Option<PullId> {
+pub(crate) fn due_pull(agent: &AgentContext<'_>, record: &ImageRecord) -> Option<PullId> {
     let is_free = agent.canary_purpose() != Some(CanaryPurpose::Rollout);
     if !is_free || !agent.is_synced() || agent.is_settling() || agent.is_switched_off() || !awaits_pull(agent, record) {
         return None;
@@ -86,7 +86,7 @@ pub fn due_pull(agent: &AgentContext<'_>, record: &ImageRecord) -> Option<PullId
 }
 
 /// What the canary Deployment runs for a `pull`: the deployed version with its tags.
-pub fn version_of_pull(agent: &AgentContext<'_>, pull: &PullId) -> AgentVersion {
+pub(crate) fn version_of_pull(agent: &AgentContext<'_>, pull: &PullId) -> AgentVersion {
     let mut version = deployed(agent).clone();
     version.digest = pull.to_annotation();
     version.written = version.written.with_tags_of(agent.deployed_template());

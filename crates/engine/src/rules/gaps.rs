@@ -8,7 +8,7 @@ use serin_api::analysis::{Metric, RolloutAnalysis};
 use serin_base::text::some_of;
 
 /// Also names the metrics that a person has skipped. `None` also if a template cannot be read.
-pub fn of_rollout(agent: &AgentContext<'_>) -> Option<String> {
+pub(crate) fn of_rollout(agent: &AgentContext<'_>) -> Option<String> {
     let measured = agent.state.measurements_of(agent.state.active.as_ref().filter(|_| agent.safeguards.names_gaps)?);
     let mut metrics = Vec::new();
     for (_, step) in agent.rollout_spec()?.analyses() {

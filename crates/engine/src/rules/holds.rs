@@ -53,7 +53,7 @@ fn is_being_replaced(agent: &AgentContext<'_>, state: &RolloutState) -> bool {
 }
 
 /// A candidate that ends an outage does not wait.
-pub fn wait_for_correction(agent: &AgentContext<'_>, state: &RolloutState) -> Option<WaitReason> {
+pub(crate) fn wait_for_correction(agent: &AgentContext<'_>, state: &RolloutState) -> Option<WaitReason> {
     let correction = state.delivery()?.correction.as_ref()?;
     let tool = agent.world.other_tool.as_ref()?.tool_name();
     let holds = agent.now < correction.until && agent.serving(agent.state.active.as_ref()) == Serving::AsPlanned;
@@ -61,7 +61,7 @@ pub fn wait_for_correction(agent: &AgentContext<'_>, state: &RolloutState) -> Op
         .then(|| WaitReason::CorrectionNotDeployed(tool, correction.commit.clone()))
 }
 
-pub fn wait_for_revert(agent: &AgentContext<'_>, state: &RolloutState) -> Option<WaitReason> {
+pub(crate) fn wait_for_revert(agent: &AgentContext<'_>, state: &RolloutState) -> Option<WaitReason> {
     let objects = agent.world.other_tool.as_ref()?;
     state.has_undeployed_revert().then(|| WaitReason::RevertNotDeployed(objects.tool_name()))
 }
@@ -83,7 +83,7 @@ fn wait_for_git(agent: &AgentContext<'_>, rollout: &ActiveRollout, outcome: &Pha
 }
 
 /// Whether the result of the next fetch can let the rollout go on, or let it be rolled back.
-pub fn awaits_fetch(agent: &AgentContext<'_>, next: &Transition) -> bool {
+pub(crate) fn awaits_fetch(agent: &AgentContext<'_>, next: &Transition) -> bool {
     let may_be_promoted = next.state.phase_name() == PhaseName::AwaitingPromotion && !agent.is_synced();
     matches!(next.waiting, Some(WaitReason::Git { .. }))
         || may_be_promoted && agent.world.blockers.git == GitReach::Unchecked

@@ -33,7 +33,7 @@ use serin_measurement::cases::StableResult;
 /// A sibling can get a revert before the agent's own workload does.
 const RETEST_DELAY: SignedDuration = SignedDuration::from_secs(3);
 
-pub fn next(agent: &AgentContext<'_>) -> Transition {
+pub(crate) fn next(agent: &AgentContext<'_>) -> Transition {
     let mut next = Transition::to(agent.state.clone(), None);
     // After a switch from canaries, stable stays until the workload has its own pods.
     rejection::finish_restoring(agent, &mut next.state);

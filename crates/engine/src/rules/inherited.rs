@@ -118,7 +118,7 @@ fn limit_to_need(pods: u32, agent: &AgentContext<'_>, rollout: &ActiveRollout, r
 }
 
 /// The rolling update of the canary Deployment. `None`: the team's strategy applies.
-pub fn update_limits(agent: &AgentContext<'_>, state: &RolloutState) -> Option<UpdateLimits> {
+pub(crate) fn update_limits(agent: &AgentContext<'_>, state: &RolloutState) -> Option<UpdateLimits> {
     let rollout = state.active.as_ref().filter(|_| !agent.inherited_pods.is_empty())?;
     if agent.keeps_inherited_pods {
         let is_routed = agent.routes.is_some() && agent.effective_weight() != Some(Weight::ZERO);

@@ -140,7 +140,7 @@ fn has_promotion(manifest: &Object, rollout: &ActiveRollout) -> bool {
 
 /// Whether each reference of this version was in the spec or the candidate of one of these
 /// manifests.
-pub fn was_in_git(version: &Version, manifests: &[Object]) -> bool {
+pub(crate) fn was_in_git(version: &Version, manifests: &[Object]) -> bool {
     let version = version.clone().without_pods();
     let written = |manifest: &Object| {
         let spec = Version::references_of(manifest.spec());
@@ -153,7 +153,7 @@ pub fn was_in_git(version: &Version, manifests: &[Object]) -> bool {
 }
 
 /// Records that the version in the spec is proven.
-pub fn prove_spec(agent: &AgentContext<'_>, state: &mut RolloutState) {
+pub(crate) fn prove_spec(agent: &AgentContext<'_>, state: &mut RolloutState) {
     if agent.is_synced() {
         prove_complete(agent, state);
     }
@@ -161,7 +161,7 @@ pub fn prove_spec(agent: &AgentContext<'_>, state: &mut RolloutState) {
 
 /// Records that a promoted candidate is proven, because it has passed all steps. If a person has
 /// skipped them, it is proven later, when all its pods are available.
-pub fn prove_promoted(agent: &AgentContext<'_>, state: &mut RolloutState, rollout: &ActiveRollout) {
+pub(crate) fn prove_promoted(agent: &AgentContext<'_>, state: &mut RolloutState, rollout: &ActiveRollout) {
     if !has_promotion(agent.edited_object(), rollout) {
         prove_spec(agent, state);
     }
@@ -172,7 +172,7 @@ pub fn prove_promoted(agent: &AgentContext<'_>, state: &mut RolloutState, rollou
 /// Such a version is often a fix, and is usually proven only when all its pods are available. Until
 /// then, the next version would return stable to the one before the fix. So one available pod is
 /// enough to prove it here.
-pub fn prove_before_next_release(agent: &AgentContext<'_>, state: &mut RolloutState, rollout: &ActiveRollout) {
+pub(crate) fn prove_before_next_release(agent: &AgentContext<'_>, state: &mut RolloutState, rollout: &ActiveRollout) {
     let is_promoted = rollout.phase == Phase::Promoting
         && rollout.candidate.digest == agent.stable.digest
         && has_promotion(agent.edited_object(), rollout);
@@ -186,7 +186,7 @@ pub fn prove_before_next_release(agent: &AgentContext<'_>, state: &mut RolloutSt
 
 /// Records that the version of a complete promotion is proven. If the manifest in git cannot be
 /// applied, takes the version from the live spec.
-pub fn prove_complete(agent: &AgentContext<'_>, state: &mut RolloutState) {
+pub(crate) fn prove_complete(agent: &AgentContext<'_>, state: &mut RolloutState) {
     state.prove(&agent.stable_as_edited(), &agent.key.namespace);
     if agent.is_in_git() && agent.is_synced() && !agent.stable.written.has_pods() {
         let pods = agent.rollout_spec().map(|_| Version::whole_of(agent.edited_object().spec()));
@@ -196,21 +196,21 @@ pub fn prove_complete(agent: &AgentContext<'_>, state: &mut RolloutState) {
 }
 
 /// Notices that the spec has returned to a proven version.
-pub fn note_return(agent: &AgentContext<'_>, state: &mut RolloutState) {
+pub(crate) fn note_return(agent: &AgentContext<'_>, state: &mut RolloutState) {
     if state.is_proven(&agent.stable.written, &agent.key.namespace) {
         prove_spec(agent, state);
     }
 }
 
 /// Records that the candidate is proven, so that the spec gets its version.
-pub fn prove_candidate(agent: &AgentContext<'_>, state: &mut RolloutState) {
+pub(crate) fn prove_candidate(agent: &AgentContext<'_>, state: &mut RolloutState) {
     if let Some(candidate) = agent.stable_as_edited().on_trial_in(agent.edited_object()) {
         state.prove(&candidate, &agent.key.namespace);
     }
 }
 
 /// Undoes [`prove_candidate`] for a candidate that is rejected before the spec got its version.
-pub fn withdraw_proof(agent: &AgentContext<'_>, state: &mut RolloutState, rollout: &ActiveRollout) {
+pub(crate) fn withdraw_proof(agent: &AgentContext<'_>, state: &mut RolloutState, rollout: &ActiveRollout) {
     let namespace = &agent.key.namespace;
     if let [before, last] = &state.proven_versions()[..]
         && rollout.version().is_some_and(|it| it.is_same(last, namespace))
@@ -220,7 +220,7 @@ pub fn withdraw_proof(agent: &AgentContext<'_>, state: &mut RolloutState, rollou
 }
 
 /// The edit in git that stable does not run yet.
-pub fn pending_edit<'a>(agent: &AgentContext<'a>) -> Option<&'a PendingEdit> {
+pub(crate) fn pending_edit<'a>(agent: &AgentContext<'a>) -> Option<&'a PendingEdit> {
     match &agent.world.origin {
         AgentOrigin::Git(GitView { edit, synced: Some(_), .. }) => edit.as_ref(),
         AgentOrigin::Git(_) | AgentOrigin::ByHand => None,
@@ -228,19 +228,19 @@ pub fn pending_edit<'a>(agent: &AgentContext<'a>) -> Option<&'a PendingEdit> {
 }
 
 /// Whether the candidate is an edit of the spec in git.
-pub fn is_candidate_edit(agent: &AgentContext<'_>) -> bool {
+pub(crate) fn is_candidate_edit(agent: &AgentContext<'_>) -> bool {
     pending_edit(agent).is_some_and(|edit| edit.stage == EditStage::Candidate)
 }
 
 /// The version of an edit that waits for the rollout of the candidate.
-pub fn waiting_edit(agent: &AgentContext<'_>) -> Option<Version> {
+pub(crate) fn waiting_edit(agent: &AgentContext<'_>) -> Option<Version> {
     pending_edit(agent).filter(|edit| edit.stage == EditStage::Waiting)?;
     Edit::of(agent.edited_object()).map(|edit| edit.version)
 }
 
 /// Whether the candidate is promoted without a commit: it is an edit, or the commit would overwrite
 /// one.
-pub fn is_promoted_in_place(agent: &AgentContext<'_>) -> bool {
+pub(crate) fn is_promoted_in_place(agent: &AgentContext<'_>) -> bool {
     let (stable, namespace) = (&agent.stable.written, &agent.key.namespace);
     let overwrites = waiting_edit(agent).zip(agent.candidate.as_ref()).is_some_and(|(edit, candidate)| {
         !edit.agrees_with(stable, &candidate.written.changes(stable, namespace), namespace)
@@ -250,7 +250,7 @@ pub fn is_promoted_in_place(agent: &AgentContext<'_>) -> bool {
 
 /// Names the edits that have reached all pods since the start of a rollout. A rollback leaves them
 /// in place.
-pub fn left_in_place(agent: &AgentContext<'_>, state: &RolloutState, rollout: &ActiveRollout) -> Option<String> {
+pub(crate) fn left_in_place(agent: &AgentContext<'_>, state: &RolloutState, rollout: &ActiveRollout) -> Option<String> {
     let (tried, stable) = (rollout.version().unwrap_or_default(), &agent.stable.written);
     let is_edit_of_pods = tried.has_pods() && rollout.version_of_candidate().is_none();
     if tried.content().is_some() && stable.content().is_none() || is_edit_of_pods && !stable.has_pods() {

@@ -15,27 +15,27 @@ use serin_manifest::decision::RollbackReason;
 use serin_measurement::request::{MeasurementRequest, UpcomingMeasurement};
 
 /// The next state, and what the caller has to know about it.
-pub struct Transition {
+pub(crate) struct Transition {
     /// The state to record.
-    pub state: RolloutState,
+    pub(crate) state: RolloutState,
     /// What the agent waits for. `None` if it only waits for time, or for nothing.
-    pub waiting: Option<WaitReason>,
+    pub(crate) waiting: Option<WaitReason>,
     /// The way out, if that wait is past its deadline.
-    pub overdue: Option<String>,
+    pub(crate) overdue: Option<String>,
     /// When to evaluate again, if no object changes before.
-    pub wake_at: Option<Timestamp>,
+    pub(crate) wake_at: Option<Timestamp>,
     /// Whether the promotion of the candidate has to be committed now.
-    pub is_promotion_due: bool,
+    pub(crate) is_promotion_due: bool,
     /// Measurements to take.
-    pub measurements: Vec<MeasurementRequest>,
+    pub(crate) measurements: Vec<MeasurementRequest>,
     /// Measurements to take later.
-    pub upcoming: Vec<UpcomingMeasurement>,
+    pub(crate) upcoming: Vec<UpcomingMeasurement>,
     /// What happened, once `state` is recorded.
-    pub facts: Vec<Fact>,
+    pub(crate) facts: Vec<Fact>,
 }
 
 impl Transition {
-    pub fn to(state: RolloutState, waiting: Option<WaitReason>) -> Self {
+    pub(crate) fn to(state: RolloutState, waiting: Option<WaitReason>) -> Self {
         Self {
             state,
             waiting,
@@ -55,7 +55,7 @@ impl Transition {
 }
 
 /// What follows from the rules of a phase.
-pub enum PhaseOutcome {
+pub(crate) enum PhaseOutcome {
     /// The rollout stays in its phase.
     Stay(Wait),
     /// The step with this index starts. After the last step, the rollout awaits its promotion.
@@ -82,7 +82,7 @@ pub enum PhaseOutcome {
 }
 
 /// The result of a step.
-pub enum StepOutcome {
+pub(crate) enum StepOutcome {
     /// The step is done.
     Done,
     /// The step is not done yet.
@@ -93,14 +93,14 @@ pub enum StepOutcome {
 }
 
 /// How the candidate failed.
-pub struct CandidateFailure {
+pub(crate) struct CandidateFailure {
     /// The reason of the rollback.
-    pub reason: RollbackReason,
+    pub(crate) reason: RollbackReason,
     /// What was expected, and what was observed: a sentence for the commit message.
-    pub detail: String,
-    pub evidence: FailureEvidence,
+    pub(crate) detail: String,
+    pub(crate) evidence: FailureEvidence,
     /// What the status says if there is no rollback.
-    pub waiting: WaitReason,
+    pub(crate) waiting: WaitReason,
 }
 
 /// The routing mode of the spec, if the spec still has the candidate. Otherwise the error says what
@@ -123,7 +123,7 @@ pub(super) fn routing_of_candidate(agent: &AgentContext<'_>, rollout: &ActiveRol
 }
 
 /// The phase in which the step with this index starts.
-pub fn at_step(agent: &AgentContext<'_>, index: usize) -> Phase {
+pub(crate) fn at_step(agent: &AgentContext<'_>, index: usize) -> Phase {
     let pods = PodProgress::initial(agent.steps(), index);
     if index < agent.steps().len() {
         Phase::Stepping(StepProgress::start(index, agent.now, pods))

@@ -34,7 +34,7 @@ pub fn needed_pack_contents(agent: &Object, state: &RolloutState, packs: &[Arc<O
 
 /// Why a version with this PromptPack must not start. `None` also if the pack of stable is invalid:
 /// then the runtime is newer than the rules, or the agent does not answer anyway.
-pub fn why_refused(agent: &AgentContext<'_>, pack: &Object) -> Option<String> {
+pub(crate) fn why_refused(agent: &AgentContext<'_>, pack: &Object) -> Option<String> {
     let check = PackCheck::of_agent(agent.edited_object())?;
     let (key, stable) = (
         PromptPack::content_of(pack)?,
@@ -49,7 +49,7 @@ pub fn why_refused(agent: &AgentContext<'_>, pack: &Object) -> Option<String> {
 }
 
 /// Why the runtime cannot answer with this PromptPack.
-pub fn why_invalid(agent: &AgentContext<'_>, pack: &Object) -> Option<String> {
+pub(crate) fn why_invalid(agent: &AgentContext<'_>, pack: &Object) -> Option<String> {
     let key = PromptPack::content_of(pack)?;
     let problems = PackCheck::of_agent(agent.edited_object())?.of_config_map(content(agent, &key)?);
     // A misspelt field is reported both as unknown and as missing. Prefer the problem with a hint.

@@ -43,18 +43,18 @@ pub(super) fn stable_helpers(agent: &AgentContext<'_>, candidate: &AgentVersion,
 }
 
 /// The digests that the Deployment of a version has, and keeps.
-pub fn kept(agent: &AgentContext<'_>, side: AgentSide, record: &ImageRecord) -> ImagePins {
+pub(crate) fn kept(agent: &AgentContext<'_>, side: AgentSide, record: &ImageRecord) -> ImagePins {
     let lost = if side == AgentSide::Candidate { lost_helpers(agent, record) } else { ImagePins::default() };
     written(agent, side).filtered(|tag| !lost.has(tag))
 }
 
 /// The digests that the Deployment of a version has.
-pub fn written(agent: &AgentContext<'_>, side: AgentSide) -> ImagePins {
+pub(crate) fn written(agent: &AgentContext<'_>, side: AgentSide) -> ImagePins {
     ImagePins::written_in(&with_original_pull_policy(agent.live_template(side)))
 }
 
 /// Whether a new pod of this version may pull another image than its `pins`.
-pub fn has_moved(agent: &AgentContext<'_>, side: AgentSide, record: &ImageRecord, pins: &ImagePins) -> bool {
+pub(crate) fn has_moved(agent: &AgentContext<'_>, side: AgentSide, record: &ImageRecord, pins: &ImagePins) -> bool {
     match side {
         _ if pins.is_empty() => false,
         AgentSide::Candidate => !other_digests(agent, side, pins).is_empty(),
@@ -68,7 +68,7 @@ pub fn has_moved(agent: &AgentContext<'_>, side: AgentSide, record: &ImageRecord
 
 /// Whether a `pod` is known to run the images that the first pod of its version has pulled. A
 /// digest in its spec proves that, whichever digest its node reports.
-pub fn runs_pinned_images(agent: &AgentContext<'_>, pod: &Pod<'_>, pins: &ImagePins) -> bool {
+pub(crate) fn runs_pinned_images(agent: &AgentContext<'_>, pod: &Pod<'_>, pins: &ImagePins) -> bool {
     if pins.is_empty() {
         return true;
     }

@@ -44,7 +44,7 @@ use serin_measurement::cases::StableResult;
 /// reverted.
 ///
 /// `words` say why, and can be empty. `evidence` is set if a step has failed.
-pub fn roll_back(
+pub(crate) fn roll_back(
     agent: &AgentContext<'_>,
     next: &mut Transition,
     mut rollout: ActiveRollout,
@@ -175,7 +175,7 @@ fn explain(agent: &AgentContext<'_>, words: &str, evidence: Option<&FailureEvide
 
 /// Updates the rejected candidates from the newest commit: allows those that a person added again,
 /// and rejects the candidate of a reverted promotion.
-pub fn update_rejections(agent: &AgentContext<'_>, next: &mut Transition) {
+pub(crate) fn update_rejections(agent: &AgentContext<'_>, next: &mut Transition) {
     let candidate = agent.candidate.as_ref().map(|candidate| &candidate.digest);
     let is_idle = next.state.active.is_none();
     match &agent.world.origin {
@@ -243,7 +243,7 @@ fn update_from_commit(
 }
 
 /// Whether a person has reverted the promotion of a rollout before the engine saw that promotion.
-pub fn is_promotion_reverted(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> bool {
+pub(crate) fn is_promotion_reverted(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> bool {
     let AgentOrigin::Git(git) = &agent.world.origin else { return false };
     git.removals.get(&rollout.id).is_some_and(|removal| removal.is_reverted_promotion)
 }

@@ -19,7 +19,7 @@ use serin_workload::AgentSide;
 
 /// What happens to a Deployment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DeploymentTarget {
+pub(crate) enum DeploymentTarget {
     /// It gets the template of the spec and this number of pods.
     Update { replicas: u32 },
     /// It keeps its template and gets this number of pods.
@@ -30,7 +30,7 @@ pub enum DeploymentTarget {
 
 impl DeploymentTarget {
     /// The number of pods.
-    pub fn replicas(self) -> u32 {
+    pub(crate) fn replicas(self) -> u32 {
         match self {
             Self::Update { replicas } | Self::Scale { replicas } => replicas,
             Self::Delete => 0,
@@ -38,7 +38,7 @@ impl DeploymentTarget {
     }
 
     /// The same with at least `kept` pods.
-    pub fn at_least(self, kept: u32) -> Self {
+    pub(crate) fn at_least(self, kept: u32) -> Self {
         match self {
             _ if kept <= self.replicas() => self,
             Self::Update { .. } => Self::Update { replicas: kept },
@@ -47,7 +47,7 @@ impl DeploymentTarget {
     }
 
     /// The same with at most `limit` pods.
-    pub fn at_most(self, limit: u32) -> Self {
+    pub(crate) fn at_most(self, limit: u32) -> Self {
         match self {
             Self::Update { replicas } => Self::Update { replicas: replicas.min(limit) },
             Self::Scale { replicas } => Self::Scale { replicas: replicas.min(limit) },
@@ -58,16 +58,16 @@ impl DeploymentTarget {
 
 /// What happens to both Deployments.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct DeploymentTargets {
-    pub stable: DeploymentTarget,
-    pub candidate: DeploymentTarget,
+pub(crate) struct DeploymentTargets {
+    pub(crate) stable: DeploymentTarget,
+    pub(crate) candidate: DeploymentTarget,
     /// Whether a scale-down may be delayed by a few seconds, so that one write removes several
     /// pods. A longer delay would block a full cluster, where new pods need the room of old ones.
-    pub scale_down_can_wait: bool,
+    pub(crate) scale_down_can_wait: bool,
 }
 
 /// How many pods each version needs for the desired weight.
-pub fn needed(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Replicas {
+pub(crate) fn needed(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Replicas {
     let total = agent.total_replicas();
     if isolation::is_due(agent, rollout) || agent.is_barred(rollout) {
         return Replicas { candidate: 1, stable: total };
@@ -102,7 +102,11 @@ pub fn needed(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Replicas {
 }
 
 /// Decides what happens to the Deployments of an agent.
-pub fn targets(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>, record: &PodRecord) -> DeploymentTargets {
+pub(crate) fn targets(
+    agent: &AgentContext<'_>,
+    rollout: Option<&ActiveRollout>,
+    record: &PodRecord,
+) -> DeploymentTargets {
     if agent.is_app_deleted() {
         let target = DeploymentTarget::Delete;
         return DeploymentTargets { stable: target, candidate: target, scale_down_can_wait: false };

@@ -38,12 +38,12 @@ fn seen_markers(agent: &AgentContext<'_>, before: Option<&SeenMarkers>) -> Optio
 }
 
 /// Whether stable has yet to get the last restart.
-pub fn is_due(agent: &AgentContext<'_>) -> bool {
+pub(crate) fn is_due(agent: &AgentContext<'_>) -> bool {
     agent.safeguards.maintains_stable && desired(agent, AgentSide::Stable) != agent.last_restart(AgentSide::Stable)
 }
 
 /// The restart that a version is to have. It stays if a tool removes the markers, as Flux does.
-pub fn desired(agent: &AgentContext<'_>, side: AgentSide) -> Option<RestartId> {
+pub(crate) fn desired(agent: &AgentContext<'_>, side: AgentSide) -> Option<RestartId> {
     let before = agent.last_restart(side);
     let Some(original) = original_identity(agent) else { return before };
     let markers = original.markers.and_then(|markers| markers.digest);

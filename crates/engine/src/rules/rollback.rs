@@ -31,7 +31,7 @@ use serin_workload::AgentSide;
 const GRACE_PERIOD: SignedDuration = SignedDuration::from_mins(1);
 
 /// What a rollback waits for before stable takes all traffic. `None`: nothing.
-pub fn wait(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &PodRecord) -> Option<Wait> {
+pub(crate) fn wait(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &PodRecord) -> Option<Wait> {
     let (ready, since) = (ready_pods(agent, rollout), record.rollback_waits_since.unwrap_or(agent.now));
     let waiting = |needed, until| Some(Wait { until, ..WaitReason::StablePods { needed }.into() });
     if agent.total_replicas() == 0 || agent.candidate_available() == 0 {
@@ -53,19 +53,19 @@ pub fn wait(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &PodRecor
 }
 
 /// Since when the rollback in the next state waits. Only a rollback without routes needs that time.
-pub fn waits_since(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &PodRecord) -> Option<Timestamp> {
+pub(crate) fn waits_since(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &PodRecord) -> Option<Timestamp> {
     let has_begun = || !rollout.routing.has_routes() && wait(agent, rollout, record).is_some();
     // If the clock was set back, the wait starts now.
     record.rollback_waits_since.map(|since| since.min(agent.now)).or_else(|| has_begun().then_some(agent.now))
 }
 
 /// Whether this is a rollback in which stable takes all traffic now.
-pub fn takes_traffic(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> bool {
+pub(crate) fn takes_traffic(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> bool {
     matches!(rollout.phase, Phase::RollingBack { .. }) && wait(agent, rollout, &agent.state.pods).is_none()
 }
 
 /// Whether this is a rollback that waits for stable pods that are failing.
-pub fn is_blocked(agent: &AgentContext<'_>, state: &RolloutState) -> bool {
+pub(crate) fn is_blocked(agent: &AgentContext<'_>, state: &RolloutState) -> bool {
     let Some(rollout) = &state.active else { return false };
     let needs_stable_pods = wait(agent, rollout, &state.pods).is_some() || agent.serving_inherited_pods() > 0;
     matches!(rollout.phase, Phase::RollingBack { .. })
@@ -74,7 +74,7 @@ pub fn is_blocked(agent: &AgentContext<'_>, state: &RolloutState) -> bool {
 }
 
 /// How many pods a candidate on its way out may keep, so that stable has room.
-pub fn room_for_candidate(agent: &AgentContext<'_>, record: &PodRecord) -> u32 {
+pub(crate) fn room_for_candidate(agent: &AgentContext<'_>, record: &PodRecord) -> u32 {
     let (total, available) = (agent.total_replicas(), agent.stable_deployment.as_ref().map_or(0, |it| it.available));
     if has_no_room_for(half(agent), agent, record) {
         total - half(agent)

@@ -24,14 +24,14 @@ const ROUTING_FIELDS: [&str; 2] = ["spec.rollout.trafficRouting.", "spec.rollout
 
 /// Whether Serin has to leave the routes unchanged. That is the case if the CRD lacks some routing
 /// fields, and the manifest with their values is not available. A rollback does not need them.
-pub fn are_held(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>) -> bool {
+pub(crate) fn are_held(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>) -> bool {
     let is_about_routes = |field: &str| ROUTING_FIELDS.iter().any(|parent| field.starts_with(parent));
     omitted_fields(&agent.world.agent).any(is_about_routes)
         && !rollout.is_some_and(|rollout| matches!(rollout.phase, Phase::RollingBack { .. }))
 }
 
 /// What the routes have to say. `None`: the agent needs no routes.
-pub fn split(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>) -> Option<Split> {
+pub(crate) fn split(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>) -> Option<Split> {
     let weight = weight(agent, rollout)?;
     if agent.is_split_refused() {
         return Some(Split::default());
@@ -93,13 +93,13 @@ fn weight(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>) -> Option<W
 }
 
 /// Whether the candidate keeps more than this `weight`, because stable has no pod to take the rest.
-pub fn exceed_for_stable(agent: &AgentContext<'_>, weight: Weight) -> bool {
+pub(crate) fn exceed_for_stable(agent: &AgentContext<'_>, weight: Weight) -> bool {
     let routed = agent.routes.and_then(|routes| routes.weight);
     agent.depends_on_candidate() && routed > Some(weight)
 }
 
 /// The pods before the promotion. Stable keeps all of its own.
-pub fn stepping(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> DeploymentTargets {
+pub(crate) fn stepping(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> DeploymentTargets {
     // Without routes, the Service would send traffic to the first pod. In an outage, that is right.
     let may_start = agent.candidate_deployment.is_some()
         || agent.effective_weight().is_some()
@@ -117,7 +117,7 @@ pub fn stepping(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Deployment
 }
 
 /// The pods of a promotion. Stable gets the new template when the candidate serves all traffic.
-pub fn promoting(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> DeploymentTargets {
+pub(crate) fn promoting(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> DeploymentTargets {
     let replicas = replicas::needed(agent, rollout);
     let is_complete = agent.world.deployments_are_current && agent.has_all_stable_pods(replicas.stable);
     // Without a split, nothing can move the traffic, so the promotion goes on.
@@ -141,7 +141,7 @@ pub fn promoting(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Deploymen
 
 /// Whether stable removes an old pod before it adds a new one. Its pods have no traffic in a
 /// promotion, so it does that if the cluster has no room for an extra pod.
-pub fn replaces_in_place(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> bool {
+pub(crate) fn replaces_in_place(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> bool {
     let Some(stable) = agent.stable_deployment.as_ref().filter(|_| rollout.phase == Phase::Promoting) else {
         return false;
     };
@@ -153,7 +153,7 @@ pub fn replaces_in_place(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> b
 }
 
 /// The open connections that a promotion waits for before it replaces or deletes pods.
-pub fn wait_for_connections(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Option<Wait> {
+pub(crate) fn wait_for_connections(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Option<Wait> {
     if !rollout.routing.has_routes() {
         return None;
     }
@@ -172,7 +172,7 @@ fn has_old_template(agent: &AgentContext<'_>) -> bool {
 }
 
 /// Keeps the candidate's pods that proxies may still send traffic to.
-pub fn keep_routed_pods(
+pub(crate) fn keep_routed_pods(
     agent: &AgentContext<'_>,
     rollout: Option<&ActiveRollout>,
     targets: DeploymentTargets,

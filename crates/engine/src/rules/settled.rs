@@ -14,7 +14,7 @@ use serin_base::ids::Digest;
 use serin_base::object::{Object, short_hash};
 
 /// Remembers a candidate that equals the spec, until the manifest has another candidate or none.
-pub fn update(agent: &AgentContext<'_>, state: &mut RolloutState) {
+pub(crate) fn update(agent: &AgentContext<'_>, state: &mut RolloutState) {
     if !agent.is_synced() {
         return;
     }
@@ -28,13 +28,13 @@ pub fn update(agent: &AgentContext<'_>, state: &mut RolloutState) {
 }
 
 /// Whether the candidate equals the spec, or did so before the spec changed.
-pub fn is_settled(agent: &AgentContext<'_>, state: &RolloutState) -> bool {
+pub(crate) fn is_settled(agent: &AgentContext<'_>, state: &RolloutState) -> bool {
     state.is_settled(digest_as_written(agent).as_ref())
 }
 
 /// Whether the candidate of `manifest` is to be removed. A candidate that follows a track stays,
 /// because it can get a new version.
-pub fn is_to_be_removed(agent: &AgentContext<'_>, state: &RolloutState, manifest: &Object) -> bool {
+pub(crate) fn is_to_be_removed(agent: &AgentContext<'_>, state: &RolloutState, manifest: &Object) -> bool {
     let is_pinned = agent.candidate.as_ref().is_some_and(|candidate| candidate.pack_ref.version.is_some());
     is_settled(agent, state) && (is_pinned || equals_spec(manifest))
 }

@@ -23,10 +23,10 @@ use serin_workload::AgentSide;
 
 /// The interval of evaluations while the CRD of AgentRollouts is missing. Its installation changes
 /// no object.
-pub const CRD_RETRY: SignedDuration = SignedDuration::from_secs(30);
+pub(crate) const CRD_RETRY: SignedDuration = SignedDuration::from_secs(30);
 
 /// Starts a rollout if the spec has a candidate and nothing prevents it.
-pub fn start_if_ready(agent: &AgentContext<'_>, next: &mut Transition) {
+pub(crate) fn start_if_ready(agent: &AgentContext<'_>, next: &mut Transition) {
     if is_decided_elsewhere(agent) && !on_edit::is_candidate_edit(agent) {
         let has_trigger = agent.rollout_spec().is_some_and(|rollout| rollout.trigger.is_some());
         next.waiting = (agent.candidate.is_some() || has_trigger).then_some(WaitReason::DecidedElsewhere);
@@ -58,7 +58,7 @@ fn is_decided_elsewhere(agent: &AgentContext<'_>) -> bool {
 }
 
 /// Records the version of stable once all its pods are available.
-pub fn record_stable(agent: &AgentContext<'_>, state: &mut RolloutState) {
+pub(crate) fn record_stable(agent: &AgentContext<'_>, state: &mut RolloutState) {
     let AgentVersion { digest, release, .. } = &agent.stable;
     // During a rollout, stable has only a part of the pods. Without one, it needs all of them: the
     // state of a rollout may have been lost.
@@ -190,7 +190,7 @@ fn why_not_started(
 
 /// Starts a rollout without checks. If the steps of a rollout have changed, the new one `replaces`
 /// it.
-pub fn start_unchecked(agent: &AgentContext<'_>, next: &mut Transition, replaces: Option<&ActiveRollout>) {
+pub(crate) fn start_unchecked(agent: &AgentContext<'_>, next: &mut Transition, replaces: Option<&ActiveRollout>) {
     let (Some(candidate), Ok(routing)) = (&agent.candidate, agent.routing.clone()) else { return };
     next.state.started_rollouts = next.state.started_rollouts.saturating_add(1);
     let id = RolloutId::of(agent.now, &candidate.digest, next.state.started_rollouts);

@@ -89,7 +89,7 @@ pub fn test_steps(steps: &[Step]) -> Vec<usize> {
 }
 
 /// The indexes of the steps after the current one that the rollout is going to skip.
-pub fn skipped_steps(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Vec<usize> {
+pub(crate) fn skipped_steps(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Vec<usize> {
     let Some(current) = rollout.steps_done() else { return Vec::new() };
     (current + 1..agent.steps().len()).filter(|step| next_step(agent, rollout, *step) != *step).collect()
 }

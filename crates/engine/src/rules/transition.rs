@@ -41,7 +41,7 @@ use serin_workload::AgentSide;
 pub const WATCH_RETRY: SignedDuration = SignedDuration::from_secs(3);
 
 /// Decides the next state.
-pub fn next(agent: &AgentContext<'_>) -> Transition {
+pub(crate) fn next(agent: &AgentContext<'_>) -> Transition {
     let mut next = decide(agent);
     if !background::goes_on(&agent.state, &next.state) {
         next.state.background = None;

@@ -27,7 +27,7 @@ use serin_base::object::Kind;
 const UNLOADED_RETRY: SignedDuration = SignedDuration::from_secs(30);
 
 /// Adds the versions of the manifest to those that the trigger does not set again.
-pub fn update_used_versions(agent: &AgentContext<'_>, state: &mut RolloutState) {
+pub(crate) fn update_used_versions(agent: &AgentContext<'_>, state: &mut RolloutState) {
     if agent.rollout_spec().is_none_or(|rollout| rollout.trigger.is_none()) {
         return;
     }
@@ -49,7 +49,7 @@ pub fn update_used_versions(agent: &AgentContext<'_>, state: &mut RolloutState) 
 /// A trigger never changes a candidate. A rejected or settled one is removed first, so that
 /// the new one inherits none of its fields. The Omnia operator replaces the whole candidate
 /// too.
-pub fn look_for_version(agent: &AgentContext<'_>, next: &mut Transition) {
+pub(crate) fn look_for_version(agent: &AgentContext<'_>, next: &mut Transition) {
     let Some(channel) = agent.rollout_spec().and_then(|rollout| rollout.trigger) else { return };
     // `waiting` is already set if another cluster decides about the agent.
     if agent.candidate.is_some() || next.waiting.is_some() || !agent.is_synced() {

@@ -25,17 +25,17 @@ const MAX_VALUE: usize = 100;
 
 /// What a rollout waits for, and until when.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Wait {
+pub(crate) struct Wait {
     /// `None` if it only waits for time.
-    pub reason: Option<WaitReason>,
+    pub(crate) reason: Option<WaitReason>,
     /// When to evaluate again, if no object changes before.
-    pub until: Option<Timestamp>,
+    pub(crate) until: Option<Timestamp>,
     /// Measurements that are due. The next evaluation follows after their results.
-    pub measurements: Vec<MeasurementRequest>,
+    pub(crate) measurements: Vec<MeasurementRequest>,
     /// Measurements that are due later, and need no evaluation before.
-    pub upcoming: Vec<UpcomingMeasurement>,
+    pub(crate) upcoming: Vec<UpcomingMeasurement>,
     /// Why the last attempts at measurements had no value.
-    pub error: Option<MeasurementError>,
+    pub(crate) error: Option<MeasurementError>,
 }
 
 impl From<ActiveFreeze> for Wait {
@@ -52,7 +52,7 @@ impl From<WaitReason> for Wait {
 
 /// What an agent waits for.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum WaitReason {
+pub(crate) enum WaitReason {
     // A rollout in progress waits for:
     /// Available pods of the candidate.
     CandidatePods { needed: u32 },
@@ -167,7 +167,7 @@ pub enum WaitReason {
 
 /// What a trigger waits for.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum TriggerWait {
+pub(crate) enum TriggerWait {
     /// The change of the manifest that makes the new version the candidate.
     Candidate { version: PromptPackRef, channel: PackTrack },
     /// The end of `rollback.cooldown`.
@@ -196,7 +196,7 @@ impl fmt::Display for TriggerWait {
 
 /// Why a fault of the candidate's pods is not held against it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum OtherFault {
+pub(crate) enum OtherFault {
     /// The pods of stable have it too.
     Shared,
     /// The cluster has taken pods away.
@@ -260,7 +260,7 @@ impl Awaited {
 
 impl WaitReason {
     /// `None` for anything that ends by itself, or never has to end.
-    pub fn awaited(&self) -> Option<Awaited> {
+    pub(crate) fn awaited(&self) -> Option<Awaited> {
         match self {
             Self::CandidatePodsOverdue { .. }
             | Self::CalmOverdue { .. }
@@ -318,7 +318,7 @@ impl WaitReason {
 
     /// What Serin waits for, with the words after "waiting for". `None`: it waits for a person, or
     /// for nothing that has a name.
-    pub fn cause_and_words(&self) -> Option<(WaitCause, String)> {
+    pub(crate) fn cause_and_words(&self) -> Option<(WaitCause, String)> {
         use WaitCause::{Commit, Connections, EarlierStage, Measurements, Pods, Routes, State};
         Some(match self {
             Self::CandidatePods { needed } => (Pods, format!("{} of the candidate", counted(needed, "available pod"))),
@@ -361,7 +361,7 @@ impl WaitReason {
     }
 
     /// The reason of the condition `RolloutActive`, if the agent is degraded.
-    pub fn problem(&self) -> Option<Reason> {
+    pub(crate) fn problem(&self) -> Option<Reason> {
         match self {
             Self::CandidatePodsOverdue { .. } | Self::CalmOverdue { .. } => Some(Reason::ProgressDeadlineExceeded),
             Self::WorkloadProblem(_) => Some(Reason::AnalysisError),
@@ -373,7 +373,7 @@ impl WaitReason {
     }
 
     /// Whether the candidate does not start until a person solves a problem.
-    pub fn needs_person(&self) -> bool {
+    pub(crate) fn needs_person(&self) -> bool {
         matches!(self, Self::CannotStart(_) | Self::CrdMissing | Self::NotRecorded(Some(_)))
     }
 }

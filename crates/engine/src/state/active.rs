@@ -26,7 +26,7 @@ pub struct ActiveRollout {
     pub started_at: Timestamp,
     pub candidate: CandidateVersion,
     /// The version of stable. A revert of the promotion returns to it.
-    pub stable: Digest,
+    pub(crate) stable: Digest,
     /// The versions at the start.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub baseline: Option<Baseline>,
@@ -39,7 +39,7 @@ pub struct ActiveRollout {
     pub routing: Routing,
     /// The measurements of completed steps.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub metrics: Vec<MetricSummary>,
+    pub(crate) metrics: Vec<MetricSummary>,
     #[serde(flatten)]
     pub phase: Phase,
 }
@@ -53,7 +53,7 @@ pub struct Baseline {
     pub stable: Version,
     /// `None`: Serin 0.1.0 has started the rollout.
     #[serde(flatten)]
-    pub on_trial: Option<OnTrial>,
+    pub(crate) on_trial: Option<OnTrial>,
 }
 
 /// The version on trial, by its origin.
@@ -72,13 +72,13 @@ impl ActiveRollout {
     }
 
     /// The version on trial, if it was the `spec.rollout.candidate` of the manifest.
-    pub fn version_of_candidate(&self) -> Option<Version> {
+    pub(crate) fn version_of_candidate(&self) -> Option<Version> {
         let OnTrial::Candidate(version) = self.baseline.as_ref()?.on_trial.clone()? else { return None };
         Some(version)
     }
 
     /// Whether neither its promotion nor its rollback has begun.
-    pub fn is_on_trial(&self) -> bool {
+    pub(crate) fn is_on_trial(&self) -> bool {
         match self.phase {
             Phase::Stepping(_) | Phase::AwaitingPromotion { .. } => true,
             Phase::Promoting | Phase::RollingBack { .. } => false,
@@ -95,7 +95,7 @@ impl ActiveRollout {
     }
 
     /// [`Self::steps_done`], with a step whose measurements have passed.
-    pub fn passed_steps(&self) -> usize {
+    pub(crate) fn passed_steps(&self) -> usize {
         match &self.phase {
             Phase::Stepping(StepProgress { steps_done, analysis: Some(analysis), .. }) if analysis.has_passed => {
                 steps_done + 1
@@ -117,7 +117,7 @@ impl ActiveRollout {
     }
 
     /// The current step, or the last one if all are done. `None` during a rollback.
-    pub fn step(&self) -> Option<StepPosition> {
+    pub(crate) fn step(&self) -> Option<StepPosition> {
         self.steps_done().map(|done| StepPosition::new(done, self.steps.len()))
     }
 
@@ -126,7 +126,7 @@ impl ActiveRollout {
     ///
     /// If the last weight rounds to no pod, the candidate gets all `total` pods before its
     /// promotion.
-    pub fn desired_weight(&self, total: u32) -> Option<Weight> {
+    pub(crate) fn desired_weight(&self, total: u32) -> Option<Weight> {
         let passed = self.steps.iter().take(self.steps_done()?.saturating_add(1)).rev();
         let weight = passed.filter_map(Step::read).find_map(|step| match step {
             Step::SetWeight(weight) => Some(weight),
@@ -152,7 +152,7 @@ pub struct StepPosition {
 
 impl StepPosition {
     /// The step after `done` steps, or the last one if all are done.
-    pub fn new(done: usize, of: usize) -> Self {
+    pub(crate) fn new(done: usize, of: usize) -> Self {
         Self { number: done.saturating_add(1).min(of), of }
     }
 }
@@ -180,10 +180,7 @@ pub enum Phase {
     /// changes.
     Promoting,
     /// Traffic and pods go back to stable. Ends when the candidate is deleted.
-    RollingBack {
-        /// The reason.
-        reason: RollbackReason,
-    },
+    RollingBack { reason: RollbackReason },
 }
 
 /// The progress of the current step.
@@ -203,12 +200,12 @@ pub struct StepProgress {
     pub analysis: Option<AnalysisProgress>,
     /// Why an `analysis` cannot measure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub problem: Option<AnalysisProblem>,
+    pub(crate) problem: Option<AnalysisProblem>,
 }
 
 impl StepProgress {
     /// A step that starts now.
-    pub fn start(steps_done: usize, step_started_at: Timestamp, pods: PodProgress) -> Self {
+    pub(crate) fn start(steps_done: usize, step_started_at: Timestamp, pods: PodProgress) -> Self {
         Self { steps_done, step_started_at, pods, analysis: None, problem: None }
     }
 
@@ -229,40 +226,40 @@ impl StepProgress {
 #[serde(rename_all = "camelCase")]
 pub struct AnalysisProgress {
     /// The template. After a change of its spec, the measurements start again.
-    pub template: TemplateVersion,
+    pub(crate) template: TemplateVersion,
     /// How many runs have failed.
     #[serde(default)]
-    pub failed_runs: u32,
+    pub(crate) failed_runs: u32,
     /// When the current run started, or starts.
-    pub started_at: Timestamp,
+    pub(crate) started_at: Timestamp,
     /// The metrics that the current run has measured.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub metrics: Vec<MetricRecord>,
     /// The measurements of earlier runs, and the number of series in all runs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub earlier: Vec<MetricSummary>,
+    pub(crate) earlier: Vec<MetricSummary>,
     /// Why earlier runs have failed, without repetitions. The last run is at the end.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub failures: Vec<String>,
+    pub(crate) failures: Vec<String>,
     /// Set if no run follows until the spec changes: `metadata.generation` of the AgentRuntime.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub stopped_generation: Option<i64>,
+    pub(crate) stopped_generation: Option<i64>,
     /// Whether all measurements have passed. The step can still wait, for example for git.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub has_passed: bool,
+    pub(crate) has_passed: bool,
 }
 
 /// Why an `analysis` cannot measure.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AnalysisProblem {
+pub(crate) struct AnalysisProblem {
     /// When the first measurement had no result.
-    pub since: Timestamp,
+    pub(crate) since: Timestamp,
     /// The latest reason.
-    pub message: String,
+    pub(crate) message: String,
 }
 
 impl AnalysisProgress {
-    pub fn new(template: TemplateVersion, started_at: Timestamp) -> Self {
+    pub(crate) fn new(template: TemplateVersion, started_at: Timestamp) -> Self {
         Self {
             template,
             failed_runs: 0,
@@ -276,7 +273,7 @@ impl AnalysisProgress {
     }
 
     /// The measurements of a metric in the current run.
-    pub fn metric(&self, name: &str) -> Option<&MetricRecord> {
+    pub(crate) fn metric(&self, name: &str) -> Option<&MetricRecord> {
         self.metrics.iter().find(|metric| metric.name == name)
     }
 }
@@ -302,7 +299,7 @@ pub enum PodProgress {
 impl PodProgress {
     /// The candidate's pods at the start of a step. The first step and each `setWeight` need new
     /// pods.
-    pub fn initial(steps: &[Step], index: usize) -> Self {
+    pub(crate) fn initial(steps: &[Step], index: usize) -> Self {
         match steps.get(index) {
             Some(Step::SetWeight(_)) => Self::Starting,
             Some(Step::Pause(_) | Step::Analysis(_)) if index == 0 => Self::Starting,
@@ -318,7 +315,7 @@ impl PodProgress {
         }
     }
 
-    pub fn is_starting(&self) -> bool {
+    pub(crate) fn is_starting(&self) -> bool {
         *self == Self::Starting
     }
 }

@@ -14,47 +14,47 @@ use serin_measurement::records::{MetricRecord, TemplateVersion};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackgroundProgress {
     /// When the candidate got its first traffic.
-    pub since: Timestamp,
+    pub(crate) since: Timestamp,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub metrics: Vec<WatchedMetric>,
+    pub(crate) metrics: Vec<WatchedMetric>,
     /// Why a metric cannot be measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub problem: Option<AnalysisProblem>,
+    pub(crate) problem: Option<AnalysisProblem>,
 }
 
 /// One metric. Its size does not depend on the number of measurements.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct WatchedMetric {
+pub(crate) struct WatchedMetric {
     /// Its template with the arguments. After a change, the measurements start again.
-    pub template: TemplateVersion,
-    pub record: MetricRecord,
+    pub(crate) template: TemplateVersion,
+    pub(crate) record: MetricRecord,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub side_records: Vec<MetricRecord>,
+    pub(crate) side_records: Vec<MetricRecord>,
     /// The numbers of the failed measurements among the last `count`. Has only as many as
     /// `failureLimit` needs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub failures: Vec<u32>,
+    pub(crate) failures: Vec<u32>,
     /// Set if the metric compares live traffic.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub period: Option<WeightPeriod>,
+    pub(crate) period: Option<WeightPeriod>,
 }
 
 /// The time with one weight. Over several weights, an outage would count more for the version that
 /// had more traffic then.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct WeightPeriod {
+pub(crate) struct WeightPeriod {
     /// The delivered weight.
-    pub weight: Weight,
-    pub since: Timestamp,
+    pub(crate) weight: Weight,
+    pub(crate) since: Timestamp,
     /// How many periods came before.
-    pub number: u32,
+    pub(crate) number: u32,
     /// How many of them had this weight, and ended with an outage of both versions.
     #[serde(default)]
-    pub outages: u32,
+    pub(crate) outages: u32,
 }
 
 impl WatchedMetric {
-    pub fn records(&self) -> MetricRecords<'_> {
+    pub(crate) fn records(&self) -> MetricRecords<'_> {
         MetricRecords::of(&self.record, &self.side_records)
     }
 }

@@ -22,7 +22,6 @@ const MAX_SUBJECT: usize = 72;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct CandidateVersion {
-    /// Its digest.
     pub digest: Digest,
     /// What it changes, such as `support-pack 2.0.0`. Only for people.
     pub title: String,
@@ -86,7 +85,6 @@ impl CandidateVersion {
 pub struct RejectedCandidate {
     /// The rollout that was rolled back.
     pub rollout: RolloutId,
-    /// The candidate.
     pub candidate: CandidateVersion,
     /// Why it was rolled back.
     pub reason: RollbackReason,
@@ -125,7 +123,7 @@ impl RejectedCandidate {
     }
 
     /// What Serin has done with it. In place, users still get a rejected version.
-    pub fn verb(&self) -> &'static str {
+    pub(crate) fn verb(&self) -> &'static str {
         self.mode().words().rejected
     }
 
@@ -164,10 +162,9 @@ pub struct FailedStep {
 /// start again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Promotion {
-    /// The rollout.
     pub rollout: RolloutId,
     /// The version of stable before.
-    pub from: Digest,
+    pub(crate) from: Digest,
     /// The promoted candidate.
     pub candidate: CandidateVersion,
 }

@@ -8,7 +8,7 @@ use serin_measurement::error::MeasurementError;
 
 /// Why the running version gets the test conversations of the steps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CheckCause {
+pub(crate) enum CheckCause {
     /// It has become stable without a rollout. The record is `status.pods.firstTest`.
     FirstVersion,
     /// A part of the release has changed that no rollout has tested: a sibling, a commit without a
@@ -26,16 +26,16 @@ pub enum CheckCause {
 /// The attempts of a check. It ends when the app gets another version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CheckRecord {
-    pub version: Digest,
+    pub(crate) version: Digest,
     /// A hash of the tests and the last restart. With another one, the attempts start anew.
-    pub inputs: String,
-    pub attempts: u32,
+    pub(crate) inputs: String,
+    pub(crate) attempts: u32,
     /// The end of the last attempt, or the start of the check.
-    pub at: Timestamp,
+    pub(crate) at: Timestamp,
     pub result: CheckOutcome,
     /// Set if the `result` is that the app gives no answers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub error: Option<MeasurementError>,
+    pub(crate) error: Option<MeasurementError>,
 }
 
 /// From good to bad.
@@ -52,7 +52,7 @@ pub enum CheckOutcome {
 }
 
 impl CheckRecord {
-    pub fn new(version: &Digest, at: Timestamp) -> Self {
+    pub(crate) fn new(version: &Digest, at: Timestamp) -> Self {
         Self {
             version: version.clone(),
             inputs: String::new(),
@@ -63,11 +63,11 @@ impl CheckRecord {
         }
     }
 
-    pub fn is_open(&self) -> bool {
+    pub(crate) fn is_open(&self) -> bool {
         !self.result.is_final()
     }
 
-    pub fn has_failed(&self) -> bool {
+    pub(crate) fn has_failed(&self) -> bool {
         matches!(self.result, CheckOutcome::Failed(_))
     }
 }

@@ -23,17 +23,17 @@ use serin_base::ids::{CommitSha, Digest, RolloutId};
 pub struct DeliveryRecord {
     /// Empty until the second change or version. Read it with [`DeployRecord::change_log`].
     #[serde(skip_serializing_if = "is_default")]
-    pub log: Vec<TrackedChange>,
+    pub(crate) log: Vec<TrackedChange>,
     /// The commits outside of `revertPaths` with which the last versions have come, or that a
     /// pipeline has named. Newest first.
     #[serde(skip_serializing_if = "is_default")]
     pub other_commits: Vec<TrackedChange>,
     #[serde(skip_serializing_if = "is_default")]
-    pub promotion: Option<UnfinishedPromotion>,
+    pub(crate) promotion: Option<UnfinishedPromotion>,
     #[serde(skip_serializing_if = "is_default")]
     pub problem: Option<ToolProblem>,
     #[serde(skip_serializing_if = "is_default")]
-    pub partial: Option<PartialRelease>,
+    pub(crate) partial: Option<PartialRelease>,
     #[serde(skip_serializing_if = "is_default")]
     pub correction: Option<WaitingCorrection>,
     /// Names the parameter overrides that have made the version, unless it is stable.
@@ -42,7 +42,7 @@ pub struct DeliveryRecord {
     /// The stamps of the versions whose templates the state may lose, such as rejected ones. For
     /// stable, the last stamp that the Deployment has had with it.
     #[serde(skip_serializing_if = "is_default")]
-    pub stamps: BTreeMap<Digest, ReleaseStamp>,
+    pub(crate) stamps: BTreeMap<Digest, ReleaseStamp>,
 }
 
 /// A commit to `revertPaths`.
@@ -74,10 +74,10 @@ pub enum ChangeState {
 
 /// A promotion that is still running although the Deployment has the next version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct UnfinishedPromotion {
-    pub version: Digest,
+pub(crate) struct UnfinishedPromotion {
+    pub(crate) version: Digest,
     /// The logs list them as `Released`, but they have no verdict until the promotion ends.
-    pub commits: BTreeSet<CommitSha>,
+    pub(crate) commits: BTreeSet<CommitSha>,
 }
 
 /// Why the tool has not deployed a commit.
@@ -90,7 +90,7 @@ pub struct ToolProblem {
     /// `None`: the agent has no `revertPaths`, or the release came without a commit.
     #[serde(default, skip_serializing_if = "is_default")]
     pub commit: Option<CommitSha>,
-    pub since: Timestamp,
+    pub(crate) since: Timestamp,
 }
 
 /// The tool has applied only some objects of a version, so the record keeps the previous one.
@@ -99,7 +99,7 @@ pub struct PartialRelease {
     pub since: Timestamp,
     /// When Serin tests what the cluster has. `None`: the tool is failing, so no rest is coming.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub until: Option<Timestamp>,
+    pub(crate) until: Option<Timestamp>,
 }
 
 /// A commit that changes the candidate again, and that the tool cannot apply while it waits for the
@@ -112,7 +112,7 @@ pub struct WaitingCorrection {
 }
 
 impl TrackedChange {
-    pub fn is_undeployed(&self) -> bool {
+    pub(crate) fn is_undeployed(&self) -> bool {
         matches!(self.state, ChangeState::Pushed | ChangeState::Overwritten { .. })
     }
 }
@@ -153,22 +153,22 @@ impl DeployRecord {
     }
 
     /// Whether this `change` has brought the live version.
-    pub fn is_made_by(&self, change: &CommitSha) -> bool {
+    pub(crate) fn is_made_by(&self, change: &CommitSha) -> bool {
         [self.commit(), self.deployed_revert()].contains(&Some(change))
     }
 
     /// Whether there is evidence that the tool has deployed this very `change`.
-    pub fn is_deployed(&self, change: &CommitSha) -> bool {
+    pub(crate) fn is_deployed(&self, change: &CommitSha) -> bool {
         self.is_made_by(change) || self.changes.applied.as_ref() == Some(change)
     }
 
     /// Whether a `change` belongs to an [`UnfinishedPromotion`].
-    pub fn is_being_promoted(&self, change: &CommitSha) -> bool {
+    pub(crate) fn is_being_promoted(&self, change: &CommitSha) -> bool {
         self.delivery.promotion.as_ref().is_some_and(|promotion| promotion.commits.contains(change))
     }
 
     /// The version with which a `change` was rejected or withdrawn.
-    pub fn rolled_back_version(&self, change: &CommitSha) -> Option<&Digest> {
+    pub(crate) fn rolled_back_version(&self, change: &CommitSha) -> Option<&Digest> {
         let logged = self.delivery.log.iter().find(|logged| logged.commit == *change)?;
         let ChangeState::RolledBack { version } = &logged.state else { return None };
         Some(version)
@@ -203,7 +203,7 @@ impl DeployRecord {
     }
 
     /// What Serin waits for until it counts a change as deployed.
-    pub fn awaited_evidence(&self, change: &CommitSha) -> String {
+    pub(crate) fn awaited_evidence(&self, change: &CommitSha) -> String {
         if self.changes.overtaken.contains(change) {
             return "waiting for your tool to report a chart or an artifact that has the commit".to_owned();
         }
@@ -223,7 +223,7 @@ impl DeployRecord {
     }
 
     /// What keeps the tool from deploying a `change`. That can be an error in a later commit.
-    pub fn problem_of(&self, change: &CommitSha) -> Option<&ToolProblem> {
+    pub(crate) fn problem_of(&self, change: &CommitSha) -> Option<&ToolProblem> {
         let problem = self.delivery.problem.as_ref()?;
         let failed = problem.commit.as_ref()?;
         let mut earlier = self.change_log().into_iter().skip_while(|logged| logged.commit != *failed);
@@ -235,14 +235,14 @@ impl DeployRecord {
 impl RolloutState {
     /// Whether the followed Deployment has the last proven version. Unlike `stable`, that is also
     /// on the status branch.
-    pub fn is_stable_deployed(&self, namespace: &str) -> bool {
+    pub(crate) fn is_stable_deployed(&self, namespace: &str) -> bool {
         let deployed = self.followed.as_ref().and_then(|record| record.digest());
         self.last_proven().is_some_and(|stable| deployed == Some(&stable.digest(namespace)))
     }
 
     /// In place, the rejection of a version that the workload has lost, but that git still has, as
     /// after `helm rollback`.
-    pub fn unreverted_rejection(&self) -> Option<&RejectedCandidate> {
+    pub(crate) fn unreverted_rejection(&self) -> Option<&RejectedCandidate> {
         let record = self.followed.as_ref().filter(|record| !record.mode.runs_pods())?;
         let last = record.change_log().into_iter().next()?;
         let rejected = self.rejection(record.rolled_back_version(&last.commit)?)?;

@@ -12,29 +12,29 @@ use serin_measurement::cases::StableResult;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct HeldFailure {
-    pub reason: RollbackReason,
-    pub detail: String,
+    pub(crate) reason: RollbackReason,
+    pub(crate) detail: String,
     #[serde(flatten)]
-    pub evidence: FailureEvidence,
-    pub since: Timestamp,
+    pub(crate) evidence: FailureEvidence,
+    pub(crate) since: Timestamp,
     /// A hash of the analyses. With another one, the rollout starts again.
-    pub tests: String,
+    pub(crate) tests: String,
     /// Whether stable was found broken. Until then, Serin is asking it.
-    pub is_kept: bool,
+    pub(crate) is_kept: bool,
     /// Whether the candidate loses the weight of its step.
-    pub is_barred: bool,
+    pub(crate) is_barred: bool,
 }
 
 /// What a failure says about both versions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct FailureEvidence {
-    pub has_required_case: bool,
+pub(crate) struct FailureEvidence {
+    pub(crate) has_required_case: bool,
     /// `Passed`: stable has passed one of the failed cases. `Failed`: it shares the whole failure.
-    pub stable: StableResult,
+    pub(crate) stable: StableResult,
     /// `None`: the message of the failure says it best.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub explanation: Option<Box<Explanation>>,
+    pub(crate) explanation: Option<Box<Explanation>>,
 }
 
 /// Why a version has failed, and what a person can do about it.
@@ -45,20 +45,20 @@ pub struct Explanation {
     pub cause: String,
     /// What `serin retry --accept` waives. Empty: the failure cannot be accepted.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub waivable: Vec<WaivedTests>,
+    pub(crate) waivable: Vec<WaivedTests>,
     /// Whether the answers to test conversations have failed, so that the history may have them.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_cases: bool,
     /// Whether the version ran in place, so that Serin has rolled nothing back.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub in_place: bool,
+    pub(crate) in_place: bool,
     /// Whether pods of another tool have failed, such as those of a worker.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_of_other_pods: bool,
 }
 
 impl FailureEvidence {
-    pub const NONE: Self = Self { has_required_case: false, stable: StableResult::Unknown, explanation: None };
+    pub(crate) const NONE: Self = Self { has_required_case: false, stable: StableResult::Unknown, explanation: None };
 }
 
 /// `status.pods.standIn`: why candidates serve without having passed. It outlasts their rollouts.

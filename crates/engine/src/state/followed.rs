@@ -63,7 +63,7 @@ pub struct DeployedVersion {
     /// reported no commit, or still reported the commit of the previous, unproven version. While
     /// `commit` is unknown, a later annotation of a pipeline can replace this value.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub revision: Option<CommitSha>,
+    pub(crate) revision: Option<CommitSha>,
     /// The newest change that has made this version, by the last clear search. It stays after a
     /// promotion. `None`: no search was clear, or the version was stable when it appeared. Without
     /// `revertPaths`, it is the first `revision`.
@@ -77,19 +77,19 @@ pub struct DeployedVersion {
     #[serde(default, skip_serializing_if = "is_default")]
     pub passed_steps: usize,
     #[serde(default, skip_serializing_if = "is_default")]
-    pub revert: RevertProgress,
+    pub(crate) revert: RevertProgress,
     /// The last change on the branch when this version appeared. `None`: it appeared as stable.
     #[serde(default, skip_serializing_if = "is_default")]
     pub appeared_at: Option<CommitSha>,
     /// The revisions that the tool was applying then, and that are no commits of the branch.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub foreign: BTreeSet<String>,
+    pub(crate) foreign: BTreeSet<String>,
 }
 
 /// How far a revert in git has come, whether Serin or a person has committed it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum RevertProgress {
+pub(crate) enum RevertProgress {
     /// No revert is known.
     #[default]
     None,
@@ -112,7 +112,7 @@ pub struct LastChanges {
     pub applied: Option<CommitSha>,
     /// Why `applied` is not `pushed`, unless the tool only has to fetch that commit.
     #[serde(skip_serializing_if = "is_default")]
-    pub unconfirmed: Option<String>,
+    pub(crate) unconfirmed: Option<String>,
     /// The changes of a chart or an artifact that the release may lack, although its parent has
     /// applied a later change. Newest first.
     #[serde(skip_serializing_if = "is_default")]
@@ -133,7 +133,7 @@ pub struct StableCommits {
     pub applied: Option<CommitSha>,
     /// The last known revisions of other sources with which the Deployment was still stable.
     #[serde(skip_serializing_if = "is_default")]
-    pub foreign: BTreeSet<String>,
+    pub(crate) foreign: BTreeSet<String>,
     /// The same for a digest of the spec of its Application, Kustomization or HelmRelease.
     #[serde(skip_serializing_if = "is_default")]
     pub spec: Option<String>,
@@ -182,7 +182,7 @@ impl DeployRecord {
 
     /// Records that the version is stable, so that its commits are not blamed for a later one.
     /// `foreign` has the revisions of other sources with which it runs, if they are known.
-    pub fn mark_stable(&mut self, foreign: BTreeSet<String>) {
+    pub(crate) fn mark_stable(&mut self, foreign: BTreeSet<String>) {
         let Some(version) = &mut self.version else { return };
         let best_first = [&version.commit, &version.revision, &version.appeared_at, &self.stable.origin];
         self.stable.origin = best_first.iter().copied().find_map(Clone::clone);
@@ -208,7 +208,7 @@ impl RolloutState {
     }
 
     /// Records that the recorded version has become stable just as the Deployment leaves it.
-    pub fn mark_deployed_stable(&mut self) {
+    pub(crate) fn mark_deployed_stable(&mut self) {
         if let Some(record) = &mut self.followed {
             let foreign = record.version.as_ref().map(|version| version.foreign.clone());
             record.mark_stable(foreign.unwrap_or_default());
@@ -216,7 +216,7 @@ impl RolloutState {
     }
 
     /// The rejection of the version that the Deployment has.
-    pub fn deployed_rejection(&self) -> Option<&RejectedCandidate> {
+    pub(crate) fn deployed_rejection(&self) -> Option<&RejectedCandidate> {
         self.rejection(self.followed.as_ref()?.digest()?)
     }
 
@@ -231,12 +231,12 @@ impl RolloutState {
     }
 
     /// Whether git has undone the version that the Deployment still has.
-    pub fn has_undeployed_revert(&self) -> bool {
+    pub(crate) fn has_undeployed_revert(&self) -> bool {
         self.followed.as_deref().is_some_and(DeployRecord::is_reverted)
     }
 
     /// Whether the tool has applied the revert of the version that the Deployment still has.
-    pub fn has_futile_revert(&self) -> bool {
+    pub(crate) fn has_futile_revert(&self) -> bool {
         self.followed
             .as_ref()
             .is_some_and(|record| record.is_reverted() && record.changes.applied == record.changes.pushed)

@@ -18,32 +18,32 @@ use serin_base::ids::Digest;
 pub struct ImageRecord {
     /// What the pods of each known version have run for its floating tags.
     #[serde(skip_serializing_if = "is_default")]
-    pub pins: BTreeMap<Digest, ImagePins>,
+    pub(crate) pins: BTreeMap<Digest, ImagePins>,
     /// The last event after which a pod has pulled the tags.
     #[serde(rename = "restart", skip_serializing_if = "is_default")]
-    pub pulled_after: PullCause,
+    pub(crate) pulled_after: PullCause,
     /// Dropped when the Deployment gets another template.
     #[serde(skip_serializing_if = "is_default")]
-    pub pulled: Option<PulledTags>,
+    pub(crate) pulled: Option<PulledTags>,
     /// Whether the tags have to be pulled because a stable container has got another image.
     #[serde(skip_serializing_if = "is_default")]
-    pub needs_pull: bool,
+    pub(crate) needs_pull: bool,
     /// The last stamp that has come without a new version. It sets `needs_pull` too.
     #[serde(skip_serializing_if = "is_default")]
-    pub stamp: Option<ReleaseStamp>,
+    pub(crate) stamp: Option<ReleaseStamp>,
     /// The digests besides the recorded ones that unpinned stable pods reported from the start.
     #[serde(skip_serializing_if = "is_default")]
-    pub tolerated: BTreeSet<String>,
+    pub(crate) tolerated: BTreeSet<String>,
     /// Other digests of the stable images, each with the pinned digest. A node reports any digest
     /// under which it has an image.
     #[serde(skip_serializing_if = "is_default")]
-    pub aliases: BTreeMap<String, String>,
+    pub(crate) aliases: BTreeMap<String, String>,
 }
 
 /// An event after which the tags are pulled again.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "String", into = "String")]
-pub enum PullCause {
+pub(crate) enum PullCause {
     #[default]
     None,
     Restart(RestartId),
@@ -76,30 +76,30 @@ impl From<PullCause> for String {
 
 /// Where the tags pointed after a restart.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PulledTags {
+pub(crate) struct PulledTags {
     /// The [`Version::unresolved_digest`] of the Deployment.
-    pub version: Digest,
-    pub digests: ImagePins,
+    pub(crate) version: Digest,
+    pub(crate) digests: ImagePins,
 }
 
 impl ImageRecord {
-    pub fn pins_of(&self, version: &Digest) -> ImagePins {
+    pub(crate) fn pins_of(&self, version: &Digest) -> ImagePins {
         self.pins.get(version).cloned().unwrap_or_default()
     }
 
     /// All digests of a version: those in its template, and those of its pods.
-    pub fn run_by(&self, version: &Version, namespace: &str) -> ImagePins {
+    pub(crate) fn run_by(&self, version: &Version, namespace: &str) -> ImagePins {
         ImagePins::written_in(&version.pod_template()).or(self.pins_of(&version.digest(namespace)))
     }
 
     /// Where the tags of a version pointed after its last restart.
-    pub fn pulled_for(&self, version: &Version, namespace: &str) -> ImagePins {
+    pub(crate) fn pulled_for(&self, version: &Version, namespace: &str) -> ImagePins {
         let pulled = self.pulled.as_ref().filter(|pulled| pulled.version == version.unresolved_digest(namespace));
         pulled.map(|pulled| pulled.digests.clone()).unwrap_or_default()
     }
 
     /// The first tag whose two digests are not known to be the same image.
-    pub fn moved(&self, before: &ImagePins, after: &ImagePins) -> Option<String> {
+    pub(crate) fn moved(&self, before: &ImagePins, after: &ImagePins) -> Option<String> {
         let image = |digest: &str| self.aliases.get(digest).map_or(digest, String::as_str).to_owned();
         let moved = before.differences(after).find(|digests| image(digests.own) != image(digests.other))?;
         Some(moved.tag.to_owned())

@@ -65,7 +65,7 @@ impl ProvenVersion {
 }
 
 /// What a commit means for a rejection.
-pub enum RejectionUpdate {
+pub(crate) enum RejectionUpdate {
     /// The version may start again.
     Ends,
     /// See the fields of [`RejectedCandidate`].
@@ -118,7 +118,7 @@ impl RolloutState {
     /// Records the pods of the last proven version, for an agent whose pods get each edit at once.
     /// So the commit that adds `rollout-all` can already change an image. With a `candidate` or a
     /// rollout, the pods from before it stay known.
-    pub fn note_pods(&mut self, pods: &Version, candidate: Option<&Digest>) {
+    pub(crate) fn note_pods(&mut self, pods: &Version, candidate: Option<&Digest>) {
         let before = self.pods_before_candidate().filter(|_| candidate.is_some() || self.active.is_some());
         let Some(last) = self.proven.last_mut() else { return };
         let only_pods = |of: &Version| of.has_pods().then(|| Version::default().with_pods_of(of));
@@ -128,21 +128,21 @@ impl RolloutState {
     }
 
     /// The release of each proven version and the start of its run, oldest first.
-    pub fn release_runs(&self) -> Vec<Option<ReleaseRun>> {
+    pub(crate) fn release_runs(&self) -> Vec<Option<ReleaseRun>> {
         self.proven.iter().map(|entry| entry.release.clone()).collect()
     }
 
     /// Records the release of the last proven version, and the start of its run.
-    pub fn note_release(&mut self, run: &ReleaseRun) {
+    pub(crate) fn note_release(&mut self, run: &ReleaseRun) {
         self.proven.last_mut().into_iter().for_each(|last| last.release = Some(run.clone()));
     }
 
     /// The releases that stable no longer runs, and those that have failed, oldest first.
-    pub fn past_releases(&self) -> Vec<PastRelease> {
+    pub(crate) fn past_releases(&self) -> Vec<PastRelease> {
         self.proven.last().and_then(|last| last.past_releases.clone()).unwrap_or_default()
     }
 
-    pub fn set_past_releases(&mut self, mut past: Vec<PastRelease>) {
+    pub(crate) fn set_past_releases(&mut self, mut past: Vec<PastRelease>) {
         drop_oldest(&mut past, MAX_PAST_RELEASES);
         if let Some(last) = self.proven.last_mut() {
             last.past_releases = Some(past);
@@ -151,7 +151,7 @@ impl RolloutState {
 
     /// If the last proven version has no pod fields, takes them from the `live` agent. An agent
     /// gets its steps, or comes into git, after that version was proven.
-    pub fn assume_pods_of(&mut self, live: &Object) {
+    pub(crate) fn assume_pods_of(&mut self, live: &Object) {
         if self.last_proven().is_some_and(|last| !last.has_pods())
             && has_steps(live)
             && live.label(SOURCE_LABEL).is_some()
@@ -168,7 +168,7 @@ impl RolloutState {
     }
 
     /// The last proven version with the pods from before the current candidate.
-    pub fn pods_before_candidate(&self) -> Option<Version> {
+    pub(crate) fn pods_before_candidate(&self) -> Option<Version> {
         let last = self.proven.last()?;
         Some(last.before_candidate.iter().fold(last.with_applied_pods(), Version::with_pods_of))
     }
@@ -216,12 +216,12 @@ impl RolloutState {
         self.mode_of_rejection(rollout).words().rejected
     }
 
-    pub fn forget_rejection(&mut self, version: &Digest) {
+    pub(crate) fn forget_rejection(&mut self, version: &Digest) {
         self.rejected.retain(|rejected| rejected.candidate.digest != *version);
     }
 
     /// Adds a rejected candidate. Replaces an earlier rejection of the same version.
-    pub fn reject(&mut self, candidate: RejectedCandidate) {
+    pub(crate) fn reject(&mut self, candidate: RejectedCandidate) {
         self.forget_rejection(&candidate.candidate.digest);
         // Only the commit of the newest rejection can still be due, so the others need no metrics.
         self.rejected.iter_mut().for_each(|other| other.metrics.clear());
@@ -229,7 +229,7 @@ impl RolloutState {
         drop_oldest(&mut self.rejected, MAX_REMEMBERED);
     }
 
-    pub fn update_rejections(&mut self, update: impl Fn(&RejectedCandidate) -> RejectionUpdate) {
+    pub(crate) fn update_rejections(&mut self, update: impl Fn(&RejectedCandidate) -> RejectionUpdate) {
         self.rejected.retain_mut(|rejected| match update(rejected) {
             RejectionUpdate::Ends => false,
             RejectionUpdate::Stays { commit, removed_by } => {
@@ -249,14 +249,14 @@ impl RolloutState {
 impl RolloutState {
     /// Adds a promotion. Forgets earlier promotions that started from the promoted version, so that
     /// the return to this version does not count as their revert.
-    pub fn add_promotion(&mut self, promotion: Promotion) {
+    pub(crate) fn add_promotion(&mut self, promotion: Promotion) {
         self.promotions.retain(|earlier| earlier.from != promotion.candidate.digest);
         self.promotions.push(promotion);
         drop_oldest(&mut self.promotions, MAX_REMEMBERED);
     }
 
     /// Removes and returns the promotions that are undone if the spec has the version `stable`.
-    pub fn undo_promotions_from(&mut self, stable: &Digest) -> Vec<Promotion> {
+    pub(crate) fn undo_promotions_from(&mut self, stable: &Digest) -> Vec<Promotion> {
         let (undone, others) = mem::take(&mut self.promotions).into_iter().partition(|it| it.from == *stable);
         self.promotions = others;
         undone
@@ -282,7 +282,7 @@ impl RolloutState {
         all.any(|candidate| candidate.digest == *version && candidate.commit.is_none())
     }
 
-    pub fn add_commit_of(&mut self, version: &Digest, commit: &ReleaseCommit) {
+    pub(crate) fn add_commit_of(&mut self, version: &Digest, commit: &ReleaseCommit) {
         let active = self.active.iter_mut().map(|active| &mut active.candidate);
         let all = active.chain(self.rejected.iter_mut().map(|rejected| &mut rejected.candidate));
         for candidate in all.filter(|candidate| candidate.digest == *version) {
@@ -291,20 +291,20 @@ impl RolloutState {
     }
 
     /// Whether the candidate with this digest, as written, is settled.
-    pub fn is_settled(&self, candidate: Option<&Digest>) -> bool {
+    pub(crate) fn is_settled(&self, candidate: Option<&Digest>) -> bool {
         candidate.is_some() && self.settled.as_ref() == candidate
     }
 
-    pub fn set_settled(&mut self, candidate: Option<Digest>) {
+    pub(crate) fn set_settled(&mut self, candidate: Option<Digest>) {
         self.settled = candidate;
     }
 
     /// Whether the manifest has had this version of a PromptPack.
-    pub fn is_used(&self, pack: &str, version: &str) -> bool {
+    pub(crate) fn is_used(&self, pack: &str, version: &str) -> bool {
         self.used_versions.contains(&used_version(pack, version))
     }
 
-    pub fn note_used(&mut self, pack: &str, version: &str) {
+    pub(crate) fn note_used(&mut self, pack: &str, version: &str) {
         if !self.is_used(pack, version) {
             self.used_versions.push(used_version(pack, version));
             drop_oldest(&mut self.used_versions, MAX_REMEMBERED);

@@ -10,16 +10,16 @@ const OWN_VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// `status.pods.leftRevert` of an AgentRollout.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LeftRevert {
+pub(crate) struct LeftRevert {
     /// The rollout that has rejected the version.
-    pub rollout: RolloutId,
+    pub(crate) rollout: RolloutId,
     /// The version of Serin. `None`: 0.6.0 or earlier.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub by: Option<String>,
+    pub(crate) by: Option<String>,
 }
 
 impl LeftRevert {
-    pub fn by_this_version(rollout: RolloutId) -> Self {
+    pub(crate) fn by_this_version(rollout: RolloutId) -> Self {
         Self { rollout, by: Some(OWN_VERSION.to_owned()) }
     }
 }

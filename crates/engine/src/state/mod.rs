@@ -12,25 +12,25 @@ pub mod active;
 pub mod background;
 pub mod candidates;
 pub mod delivery;
-pub mod failure;
-pub mod check;
+pub(crate) mod failure;
+pub(crate) mod check;
 pub mod followed;
 pub mod format;
-pub mod images;
-pub mod known_versions;
-pub mod left_revert;
-pub mod pods;
+pub(crate) mod images;
+pub(crate) mod known_versions;
+pub(crate) mod left_revert;
+pub(crate) mod pods;
 pub mod recorded;
 pub mod release_check;
-pub mod releases;
+pub(crate) mod releases;
 pub mod replaced;
-pub mod restart;
+pub(crate) mod restart;
 pub mod routing;
 pub mod side_records;
 pub mod stability;
-pub mod stable_check;
+pub(crate) mod stable_check;
 mod suspension;
-pub mod unguarded;
+pub(crate) mod unguarded;
 pub mod untold;
 
 use jiff::Timestamp;
@@ -40,16 +40,17 @@ use serde_json::Value;
 use serin_base::ids::{Digest, RolloutId};
 use serin_manifest::decision::RollbackReason;
 
-pub use active::PhaseName;
-pub use active::{AnalysisProblem, PodProgress, StepPosition};
+pub(crate) use active::AnalysisProblem;
+pub use active::PodProgress;
+pub use active::StepPosition;
 
 /// The routes of an agent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ObservedRoutes {
     /// A hash of them.
-    pub revision: String,
+    pub(crate) revision: String,
     /// When Serin saw this revision for the first time.
-    pub since: Timestamp,
+    pub(crate) since: Timestamp,
 }
 
 /// `spec.trafficPolicy.loadBalancer` of a DestinationRule, before `stickySession` replaced it.
@@ -57,29 +58,27 @@ pub struct ObservedRoutes {
 #[serde(rename_all = "camelCase")]
 pub struct ReplacedLoadBalancer {
     /// The name of the DestinationRule.
-    pub destination_rule: String,
+    pub(crate) destination_rule: String,
     /// The request header that identifies a user.
-    pub hash_on: String,
+    pub(crate) hash_on: String,
     /// The value from before. Null if there was none.
     #[serde(default, skip_serializing_if = "Value::is_null")]
-    pub original: Value,
+    pub(crate) original: Value,
 }
 
 /// A version that stable ran.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StableVersion {
-    /// Its digest.
     pub digest: Digest,
     /// Its pack version, if the reference matched one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub version: Option<String>,
+    pub(crate) version: Option<String>,
 }
 
 /// How a rollout ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RolloutResult {
-    /// The rollout.
     pub rollout: RolloutId,
     /// Pack and version of the candidate.
     pub candidate: String,

@@ -28,17 +28,17 @@ pub struct PodRecord {
     #[serde(flatten)]
     pub failures: PodFailures,
     #[serde(flatten)]
-    pub placement: PodPlacement,
+    pub(crate) placement: PodPlacement,
     #[serde(flatten)]
     pub running: RunningVersion,
     /// Since when a rollback waits for pods of stable.
     #[serde(skip_serializing_if = "is_default")]
-    pub rollback_waits_since: Option<Timestamp>,
+    pub(crate) rollback_waits_since: Option<Timestamp>,
     /// How many pods of the agent fit into a quota that has refused more.
     #[serde(skip_serializing_if = "is_default")]
     pub room: Option<u32>,
     #[serde(skip_serializing_if = "is_default")]
-    pub standstill: Option<Standstill>,
+    pub(crate) standstill: Option<Standstill>,
     #[serde(skip_serializing_if = "is_default")]
     pub inherited: Option<InheritedPods>,
 }
@@ -46,13 +46,13 @@ pub struct PodRecord {
 /// A wait that has a deadline, and the last progress in it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Standstill {
-    pub since: Timestamp,
+pub(crate) struct Standstill {
+    pub(crate) since: Timestamp,
     /// The available stable pods with the version in the spec.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub stable_pods: u32,
+    pub(crate) stable_pods: u32,
     #[serde(default, skip_serializing_if = "is_default")]
-    pub candidate_pods: u32,
+    pub(crate) candidate_pods: u32,
 }
 
 /// The canary Deployment still has pods of the rollout that this one has replaced.
@@ -61,10 +61,10 @@ pub struct Standstill {
 pub struct InheritedPods {
     /// Whether their version has failed, so that any stable pod is better.
     #[serde(skip_serializing_if = "is_default")]
-    pub is_rejected: bool,
+    pub(crate) is_rejected: bool,
     /// How many of them stay, after one has made room in a quota.
     #[serde(skip_serializing_if = "is_default")]
-    pub at_most: Option<u32>,
+    pub(crate) at_most: Option<u32>,
 }
 
 /// The timers of one run through the steps. They start anew if the rollout starts again.
@@ -83,16 +83,16 @@ pub struct StepTimers {
     pub fails_at: Option<Timestamp>,
     /// What has become of the traffic of a candidate that could not be measured.
     #[serde(skip_serializing_if = "is_default")]
-    pub unmeasured: Option<Unmeasured>,
+    pub(crate) unmeasured: Option<Unmeasured>,
     /// Why the current step has no value, if the app gives no answers.
     #[serde(skip_serializing_if = "is_default")]
-    pub app_error: Option<MeasurementError>,
+    pub(crate) app_error: Option<MeasurementError>,
     /// Since when all timers are stopped, because the agent is suspended.
     #[serde(skip_serializing_if = "is_default")]
     pub suspended: Stopped,
     /// The end of the last suspension. Times that Kubernetes has recorded count from then.
     #[serde(skip_serializing_if = "is_default")]
-    pub unsuspended_at: Option<Timestamp>,
+    pub(crate) unsuspended_at: Option<Timestamp>,
     #[serde(skip_serializing_if = "is_default")]
     pub failure: Option<Box<HeldFailure>>,
 }
@@ -106,18 +106,18 @@ pub struct PodFailures {
     pub candidate: Stability,
     /// The failures of stable's pods during the steps.
     #[serde(skip_serializing_if = "is_default")]
-    pub stable: Stability,
+    pub(crate) stable: Stability,
 }
 
 /// How new pods join the agent. It lasts to the end of a promotion, or the start of a rollback.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub struct PodPlacement {
+pub(crate) struct PodPlacement {
     #[serde(skip_serializing_if = "is_default")]
-    pub exposure: Option<Exposure>,
+    pub(crate) exposure: Option<Exposure>,
     /// Whether the cluster has had no capacity for an extra pod during this rollout.
     #[serde(skip_serializing_if = "is_default")]
-    pub cannot_surge: bool,
+    pub(crate) cannot_surge: bool,
 }
 
 /// What Serin knows about the running version. It outlasts rollouts.
@@ -129,31 +129,31 @@ pub struct RunningVersion {
     #[serde(skip_serializing_if = "is_default")]
     pub stable_check: Option<Box<StableCheck>>,
     #[serde(skip_serializing_if = "is_default")]
-    pub first_test: Option<Box<CheckRecord>>,
+    pub(crate) first_test: Option<Box<CheckRecord>>,
     /// The same after a rollback. It also ends when a rollout starts.
     #[serde(skip_serializing_if = "is_default")]
-    pub retest: Option<Box<CheckRecord>>,
+    pub(crate) retest: Option<Box<CheckRecord>>,
     #[serde(skip_serializing_if = "is_default")]
     pub stand_in: Option<StandIn>,
     #[serde(skip_serializing_if = "is_default")]
-    pub versions: Vec<KeptVersion>,
+    pub(crate) versions: Vec<KeptVersion>,
     /// It ends with the rejection, or when the Deployment gets another version.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub left_revert: Option<LeftRevert>,
+    pub(crate) left_revert: Option<LeftRevert>,
     #[serde(skip_serializing_if = "is_default")]
     pub original: Option<OriginalIdentity>,
     #[serde(skip_serializing_if = "is_default")]
-    pub release_check: Option<Box<ReleaseCheck>>,
+    pub(crate) release_check: Option<Box<ReleaseCheck>>,
     /// It is only shown, and no decision reads it.
     #[serde(skip_serializing_if = "is_default")]
-    pub unguarded: Option<UnguardedCases>,
+    pub(crate) unguarded: Option<UnguardedCases>,
     /// Whether stable may still have pods of a promotion that was reverted or replaced.
     #[serde(skip_serializing_if = "is_default")]
-    pub is_restoring: bool,
+    pub(crate) is_restoring: bool,
 }
 
 impl RunningVersion {
-    pub fn check(&self, cause: CheckCause) -> Option<&CheckRecord> {
+    pub(crate) fn check(&self, cause: CheckCause) -> Option<&CheckRecord> {
         match cause {
             CheckCause::FirstVersion => self.first_test.as_deref(),
             CheckCause::Rollback => self.retest.as_deref(),
@@ -162,7 +162,7 @@ impl RunningVersion {
         }
     }
 
-    pub fn check_mut(&mut self, cause: CheckCause) -> Option<&mut CheckRecord> {
+    pub(crate) fn check_mut(&mut self, cause: CheckCause) -> Option<&mut CheckRecord> {
         match cause {
             CheckCause::FirstVersion => self.first_test.as_deref_mut(),
             CheckCause::Rollback => self.retest.as_deref_mut(),
@@ -175,19 +175,19 @@ impl RunningVersion {
 /// When a candidate that was isolated has joined the Service.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub struct Exposure {
+pub(crate) struct Exposure {
     /// `None`: it is still isolated.
     #[serde(skip_serializing_if = "is_default")]
-    pub since: Option<Timestamp>,
+    pub(crate) since: Option<Timestamp>,
     /// When Serin has restarted its pods, so that they get readiness gates.
     #[serde(skip_serializing_if = "is_default")]
-    pub restarted_at: Option<Timestamp>,
+    pub(crate) restarted_at: Option<Timestamp>,
 }
 
 /// The traffic of a candidate whose analysis has had no value for the progress deadline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "traffic", rename_all = "camelCase", rename_all_fields = "camelCase")]
-pub enum Unmeasured {
+pub(crate) enum Unmeasured {
     /// The candidate has none, because of an error. Ends when the servers answer.
     Withheld,
     /// The candidate has none, because the servers have no data. Ends with a value, or at `until`.
@@ -203,7 +203,7 @@ impl PodRecord {
     }
 
     /// Whether the candidate has no traffic because it cannot be measured.
-    pub fn withholds_traffic(&self) -> bool {
+    pub(crate) fn withholds_traffic(&self) -> bool {
         matches!(self.timers.unmeasured, Some(Unmeasured::Withheld | Unmeasured::Suspended { .. }))
     }
 }
@@ -218,12 +218,12 @@ impl Stopped {
     }
 
     /// Stops the timer, if it runs.
-    pub fn stop(&mut self, now: Timestamp) {
+    pub(crate) fn stop(&mut self, now: Timestamp) {
         self.0.get_or_insert(now);
     }
 
     /// Lets the timer run. Returns how long it was stopped, if it was.
-    pub fn resume(&mut self, now: Timestamp) -> Option<SignedDuration> {
+    pub(crate) fn resume(&mut self, now: Timestamp) -> Option<SignedDuration> {
         self.0.take().map(|since| elapsed(since, now))
     }
 }

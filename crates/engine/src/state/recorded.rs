@@ -23,7 +23,7 @@ use serin_manifest::decision::RollbackReason;
 use serin_measurement::summary::{AnalysisPlace, MetricSummary};
 
 /// The message after a newer release.
-pub const REPLACED: &str = "replaced by a newer release";
+pub(crate) const REPLACED: &str = "replaced by a newer release";
 
 /// `status` of an AgentRollout.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -82,11 +82,11 @@ pub struct RolloutState {
 
 impl RolloutState {
     /// This state with the observations in `other`. No decision waits until they are recorded.
-    pub fn with_observations_of(&self, other: &Self) -> Self {
+    pub(crate) fn with_observations_of(&self, other: &Self) -> Self {
         Self { pods: other.pods.clone(), objections: other.objections.clone(), ..self.clone() }
     }
 
-    pub fn phase_name(&self) -> PhaseName {
+    pub(crate) fn phase_name(&self) -> PhaseName {
         match self.active.as_ref().map(|rollout| &rollout.phase) {
             None => PhaseName::Idle,
             Some(Phase::Stepping(_)) => PhaseName::Stepping,
@@ -142,7 +142,7 @@ impl RolloutState {
         status
     }
 
-    pub fn summary(&self) -> Value {
+    pub(crate) fn summary(&self) -> Value {
         let mut summary = json!({"phase": self.phase_name().to_string()});
         let Some(rollout) = &self.active else {
             if let Some(last) = &self.last_result {
@@ -195,7 +195,7 @@ impl RolloutState {
     }
 
     /// All measurements of `rollout`, with those of its background analysis.
-    pub fn measurements_of(&self, rollout: &ActiveRollout) -> Vec<MetricSummary> {
+    pub(crate) fn measurements_of(&self, rollout: &ActiveRollout) -> Vec<MetricSummary> {
         let background = self.background.iter().flat_map(BackgroundProgress::records);
         let mut all = rollout.all_metrics();
         all.extend(background.filter_map(|record| record.summary(AnalysisPlace::Background)));
@@ -205,7 +205,7 @@ impl RolloutState {
 
 /// Whether `agent` owns this AgentRollout. It may also be a copy, or that of a deleted agent with
 /// the same name.
-pub fn belongs_to(agent_rollout: &Object, agent: &Object) -> bool {
+pub(crate) fn belongs_to(agent_rollout: &Object, agent: &Object) -> bool {
     !agent_rollout.is_terminating() && agent.uid().is_some_and(|uid| agent_rollout.is_controlled_by(&uid))
 }
 

@@ -25,14 +25,14 @@ pub struct ReleaseCheck {
     pub test: CheckRecord,
     /// The attempts with edited tests, until one of them has a result.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub edited_tests: Option<CheckRecord>,
+    pub(crate) edited_tests: Option<CheckRecord>,
     #[serde(flatten)]
-    pub release: ObservedRelease,
+    pub(crate) release: ObservedRelease,
     #[serde(flatten)]
     pub evidence: CheckEvidence,
     /// It is only shown, and no decision reads it.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub ready_pods: ReadyPods,
+    pub(crate) ready_pods: ReadyPods,
 }
 
 /// The ready pods of a workload in place, while its version is on trial or rejected.
@@ -46,52 +46,52 @@ pub struct ReadyPods {
 /// The parts of a release besides its version.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub struct ObservedRelease {
+pub(crate) struct ObservedRelease {
     /// The last deployed commit that has made no version.
     #[serde(skip_serializing_if = "is_default")]
-    pub commit: Option<CommitSha>,
+    pub(crate) commit: Option<CommitSha>,
     /// In place, a digest of the restart markers.
     #[serde(skip_serializing_if = "is_default")]
-    pub restart: Option<String>,
+    pub(crate) restart: Option<String>,
     /// In place, the ConfigMaps of the version by name.
     #[serde(skip_serializing_if = "is_default")]
-    pub config_maps: BTreeMap<String, ObservedConfigMap>,
+    pub(crate) config_maps: BTreeMap<String, ObservedConfigMap>,
     /// By `KIND/NAME`.
     #[serde(skip_serializing_if = "is_default")]
-    pub siblings: BTreeMap<String, ObservedSibling>,
+    pub(crate) siblings: BTreeMap<String, ObservedSibling>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct ObservedConfigMap {
-    pub digest: String,
+pub(crate) struct ObservedConfigMap {
+    pub(crate) digest: String,
     /// The last write that its managed fields show, which may have changed only a label.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub written_at: Option<Timestamp>,
+    pub(crate) written_at: Option<Timestamp>,
     /// `None`: Serin has seen no other content.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub changed_at: Option<Timestamp>,
+    pub(crate) changed_at: Option<Timestamp>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct ObservedSibling {
-    pub template: String,
+pub(crate) struct ObservedSibling {
+    pub(crate) template: String,
     /// A digest of its images.
-    pub images: String,
+    pub(crate) images: String,
     #[serde(default, skip_serializing_if = "is_default")]
-    pub is_down: bool,
+    pub(crate) is_down: bool,
     /// `None`: it has not changed since the last pass of the tests.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub change: Option<SiblingChange>,
+    pub(crate) change: Option<SiblingChange>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct SiblingChange {
-    pub has_new_image: bool,
+pub(crate) struct SiblingChange {
+    pub(crate) has_new_image: bool,
     /// Whether it was down before, so that its failure says nothing about this change.
-    pub was_down: bool,
+    pub(crate) was_down: bool,
 }
 
 /// What earlier tests have shown.
@@ -100,43 +100,43 @@ pub struct SiblingChange {
 pub struct CheckEvidence {
     /// The IDs of the cases that the last good release has failed. `None`: there is no such result.
     #[serde(skip_serializing_if = "is_default")]
-    pub known_failures: Option<BTreeSet<String>>,
+    pub(crate) known_failures: Option<BTreeSet<String>>,
     /// The same for the rollout in progress.
     #[serde(skip_serializing_if = "is_default")]
-    pub rollout_failures: BTreeSet<String>,
+    pub(crate) rollout_failures: BTreeSet<String>,
     /// In place with `compareResponses`, what the last good release has responded.
     #[serde(skip_serializing_if = "is_default")]
     pub responses: RememberedResponses,
     /// The same for the rollout in progress.
     #[serde(skip_serializing_if = "is_default")]
-    pub rollout_responses: RememberedResponses,
+    pub(crate) rollout_responses: RememberedResponses,
     /// Whether the release has changed after that rollout began its tests.
     #[serde(skip_serializing_if = "is_default")]
-    pub is_rollout_outdated: bool,
+    pub(crate) is_rollout_outdated: bool,
     /// Whether a version was taken back since the last pass.
     #[serde(skip_serializing_if = "is_default")]
-    pub follows_rollback: bool,
+    pub(crate) follows_rollback: bool,
     /// Whether the last check with a result has failed.
     #[serde(skip_serializing_if = "is_default")]
-    pub has_failed: bool,
+    pub(crate) has_failed: bool,
     /// The last commit to `revertPaths` at the last pass.
     #[serde(skip_serializing_if = "is_default")]
-    pub good_commit: Option<CommitSha>,
+    pub(crate) good_commit: Option<CommitSha>,
     /// The commits of the last release that has failed its check, newest first.
     #[serde(skip_serializing_if = "is_default")]
-    pub suspects: Vec<CommitSha>,
+    pub(crate) suspects: Vec<CommitSha>,
 }
 
 impl ObservedRelease {
     /// The digest of each sibling's pod template.
-    pub fn templates(&self) -> BTreeMap<String, String> {
+    pub(crate) fn templates(&self) -> BTreeMap<String, String> {
         self.siblings.iter().map(|(name, sibling)| (name.clone(), sibling.template.clone())).collect()
     }
 }
 
 impl ReleaseCheck {
     /// When a ConfigMap of the workload has last changed.
-    pub fn last_config_change(&self) -> Option<Timestamp> {
+    pub(crate) fn last_config_change(&self) -> Option<Timestamp> {
         self.release.config_maps.values().filter_map(|config_map| config_map.changed_at).max()
     }
 
@@ -145,7 +145,7 @@ impl ReleaseCheck {
         changed.map(|(name, _)| name.as_str()).collect()
     }
 
-    pub fn has_new_sibling_image(&self) -> bool {
+    pub(crate) fn has_new_sibling_image(&self) -> bool {
         self.release.siblings.values().filter_map(|sibling| sibling.change).any(|change| change.has_new_image)
     }
 }
@@ -174,12 +174,12 @@ impl RolloutState {
         self.followed.as_ref().map(|record| record.mode).unwrap_or_default()
     }
 
-    pub fn mark_in_place(&mut self) {
+    pub(crate) fn mark_in_place(&mut self) {
         self.followed.get_or_insert_default().mode = RolloutMode::InPlace;
     }
 
     /// The newest deployed commit, unless it came with the deployed version.
-    pub fn commit_without_version(&self, namespace: &str) -> Option<CommitSha> {
+    pub(crate) fn commit_without_version(&self, namespace: &str) -> Option<CommitSha> {
         let record = self.followed.as_ref()?;
         let commit = record.change_log().into_iter().find(|change| change.state == ChangeState::Deployed)?.commit;
         // Until the commit of a stable version is known, any later release can become its revision.
@@ -189,13 +189,13 @@ impl RolloutState {
     }
 
     /// The last commit that the tool reports, or else the last one in git.
-    pub fn presumed_commit(&self) -> Option<&CommitSha> {
+    pub(crate) fn presumed_commit(&self) -> Option<&CommitSha> {
         let changes = &self.followed.as_ref()?.changes;
         changes.applied.as_ref().or(changes.pushed.as_ref())
     }
 
     /// The commits that were deployed since the last pass of a `check`, newest first.
-    pub fn commits_since_pass(&self, check: &ReleaseCheck) -> Vec<CommitSha> {
+    pub(crate) fn commits_since_pass(&self, check: &ReleaseCheck) -> Vec<CommitSha> {
         let Some((record, good)) = self.followed.as_ref().zip(check.evidence.good_commit.as_ref()) else {
             return Vec::new();
         };

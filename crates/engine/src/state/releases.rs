@@ -8,34 +8,34 @@ use serde::{Deserialize, Serialize};
 /// The part of a version that is the same in all environments. Their providers, tools and variables
 /// differ.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Release {
+pub(crate) struct Release {
     /// Name and version of the PromptPack.
-    pub pack: String,
+    pub(crate) pack: String,
     /// The images in the spec, without their registries and directories.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub images: Vec<String>,
+    pub(crate) images: Vec<String>,
     /// The digest of the files of the pack, if they are part of the version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub files: Option<String>,
+    pub(crate) files: Option<String>,
     /// A digest for each name in `after.compare`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub values: BTreeMap<String, String>,
+    pub(crate) values: BTreeMap<String, String>,
 }
 
 /// A release that stable has run with all its pods.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ReleaseRun {
+pub(crate) struct ReleaseRun {
     #[serde(flatten)]
-    pub release: Release,
-    pub since: Timestamp,
+    pub(crate) release: Release,
+    pub(crate) since: Timestamp,
 }
 
 /// A release that stable no longer runs, or that has failed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PastRelease {
+pub(crate) struct PastRelease {
     #[serde(flatten)]
-    pub release: Release,
+    pub(crate) release: Release,
     /// Its longest run, in seconds. `None`: it was rolled back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub ran: Option<i64>,
+    pub(crate) ran: Option<i64>,
 }

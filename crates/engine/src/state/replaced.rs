@@ -9,7 +9,7 @@ use serin_api::Version;
 use serin_base::ids::{CommitSha, Digest};
 
 /// Each adds about 150 bytes to each write of the status.
-pub const MAX_REPLACED: usize = 50;
+pub(crate) const MAX_REPLACED: usize = 50;
 
 /// Each adds a pod template to the status, and keeps the copies of its ConfigMaps.
 const MAX_KEPT_VERSIONS: usize = 5;
@@ -21,7 +21,7 @@ pub struct ReplacedRelease {
     pub digest: Digest,
     /// It is from this commit or an earlier one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub origin: Option<CommitSha>,
+    pub(crate) origin: Option<CommitSha>,
     /// The commits that it has added, newest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub commits: Vec<CommitSha>,
@@ -30,10 +30,10 @@ pub struct ReplacedRelease {
 
 /// The values of a release that has passed a step. They can be secret, so git does not get them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct KeptVersion {
-    pub digest: Digest,
+pub(crate) struct KeptVersion {
+    pub(crate) digest: Digest,
     #[serde(serialize_with = "with_sorted_keys")]
-    pub version: Version,
+    pub(crate) version: Version,
 }
 
 /// A commit that has changed both the app and its tests.
@@ -69,7 +69,7 @@ impl DeployRecord {
 
 impl RolloutState {
     /// Notes how far the rollout of the live `candidate` has come.
-    pub fn note_passed_steps(&mut self, candidate: Option<KeptVersion>) {
+    pub(crate) fn note_passed_steps(&mut self, candidate: Option<KeptVersion>) {
         let Some(record) = &mut self.followed else { return };
         let kept = &mut self.pods.running.versions;
         let is_live = |digest: &Digest| candidate.as_ref().is_some_and(|candidate| candidate.digest == *digest);

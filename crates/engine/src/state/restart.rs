@@ -13,7 +13,7 @@ pub struct RestartId(String);
 
 /// What has restarted the pods. `markers` is the digest of the restart markers in the template.
 #[derive(Clone, Copy)]
-pub enum RestartCause<'a> {
+pub(crate) enum RestartCause<'a> {
     Markers(&'a str),
     /// The Deployment was created again with this `uid`.
     Reinstallation {
@@ -23,7 +23,7 @@ pub enum RestartCause<'a> {
 }
 
 impl RestartId {
-    pub fn new(cause: RestartCause<'_>) -> Self {
+    pub(crate) fn new(cause: RestartCause<'_>) -> Self {
         Self(match cause {
             RestartCause::Markers(markers) => markers.to_owned(),
             RestartCause::Reinstallation { uid, markers: None } => short_hash(uid.as_bytes()),
@@ -34,17 +34,17 @@ impl RestartId {
     }
 
     /// Reads a stored text. `None`: it is empty.
-    pub fn read(text: &str) -> Option<Self> {
+    pub(crate) fn read(text: &str) -> Option<Self> {
         (!text.is_empty()).then(|| Self(text.to_owned()))
     }
 
     /// Whether the markers with this `digest` have caused it.
-    pub fn is_of_markers(&self, digest: &str) -> bool {
+    pub(crate) fn is_of_markers(&self, digest: &str) -> bool {
         self.0.ends_with(digest)
     }
 
     /// Whether it is the reinstallation with this `uid`, or a later restart.
-    pub fn is_of_installation(&self, uid: &str) -> bool {
+    pub(crate) fn is_of_installation(&self, uid: &str) -> bool {
         self.0.starts_with(&short_hash(uid.as_bytes()))
     }
 }
@@ -61,17 +61,17 @@ impl fmt::Display for RestartId {
 pub struct OriginalIdentity {
     pub uid: String,
     /// Whether Serin has seen it with another uid.
-    pub is_recreated: bool,
+    pub(crate) is_recreated: bool,
     /// `None`: its template has no restart markers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub markers: Option<SeenMarkers>,
+    pub(crate) markers: Option<SeenMarkers>,
 }
 
 /// The restart markers of a template, so that the next pass can tell which of them are new.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SeenMarkers {
-    pub hashes: BTreeSet<String>,
+pub(crate) struct SeenMarkers {
+    pub(crate) hashes: BTreeSet<String>,
     /// The digest of the markers at the last restart. `None`: none has restarted the pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub digest: Option<String>,
+    pub(crate) digest: Option<String>,
 }

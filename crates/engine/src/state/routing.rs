@@ -11,11 +11,11 @@ use serin_base::ids::Weight;
 
 /// How many pods each version needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Replicas {
+pub(crate) struct Replicas {
     /// Pods of the candidate.
-    pub candidate: u32,
+    pub(crate) candidate: u32,
     /// Pods of stable.
-    pub stable: u32,
+    pub(crate) stable: u32,
 }
 
 /// How a rollout splits the traffic.
@@ -39,24 +39,24 @@ pub struct Routes {
     /// What the router needs to find its objects again, after the spec has changed.
     #[serde(default, skip_serializing_if = "Value::is_null")]
     settings: Value,
-    pub bypasses_service: bool,
+    pub(crate) bypasses_service: bool,
 }
 
 impl Routing {
     /// The routes of a mode, with its settings.
-    pub fn routes(mode: &str, settings: impl Serialize) -> Self {
+    pub(crate) fn routes(mode: &str, settings: impl Serialize) -> Self {
         Self::Routes(Routes { mode: mode.to_owned(), settings: json!(settings), bypasses_service: false })
     }
 
     /// The settings of the routes, if they have this mode.
-    pub fn settings<T: DeserializeOwned>(&self, mode: &str) -> Option<T> {
+    pub(crate) fn settings<T: DeserializeOwned>(&self, mode: &str) -> Option<T> {
         let Self::Routes(routes) = self else { return None };
         (routes.mode == mode).then(|| T::deserialize(&routes.settings).ok())?
     }
 
     /// How many pods each version needs for `weight`, if the agent has `total` pods. `weight` is
     /// `None` before the first `setWeight`.
-    pub fn replicas(&self, total: u32, weight: Option<Weight>) -> Replicas {
+    pub(crate) fn replicas(&self, total: u32, weight: Option<Weight>) -> Replicas {
         // The candidate of an agent with zero pods still needs one to be tried.
         let pods = total.max(1);
         match (self, weight) {
@@ -81,7 +81,7 @@ impl Routing {
         }
     }
 
-    pub fn has_routes(&self) -> bool {
+    pub(crate) fn has_routes(&self) -> bool {
         matches!(self, Self::Routes(_))
     }
 
@@ -92,7 +92,7 @@ impl Routing {
     }
 
     /// The candidate's share while the routes are missing. `None`: the Service reaches all pods.
-    pub fn weight_without_routes(&self) -> Option<Weight> {
+    pub(crate) fn weight_without_routes(&self) -> Option<Weight> {
         self.bypasses_service().then_some(Weight::ZERO)
     }
 }
@@ -103,18 +103,18 @@ impl Routing {
 pub struct RouteRecord {
     /// The objections that the route has without a split.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub known: Vec<String>,
+    pub(crate) known: Vec<String>,
     /// If set, the routes stay without a split, so that stable has all traffic.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub refusal: Option<RefusedSplit>,
+    pub(crate) refusal: Option<RefusedSplit>,
 }
 
 /// An objection that came with a split.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RefusedSplit {
+pub(crate) struct RefusedSplit {
     /// A hash of the rollout and of all that the split depends on, except for the weight.
-    pub routing: String,
-    pub objection: String,
+    pub(crate) routing: String,
+    pub(crate) objection: String,
 }
 
 #[cfg(test)]

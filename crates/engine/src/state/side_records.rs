@@ -43,7 +43,7 @@ impl SideRecord {
 /// All records of one metric.
 #[derive(Clone, Copy)]
 pub struct MetricRecords<'a> {
-    pub own: &'a MetricRecord,
+    pub(crate) own: &'a MetricRecord,
     required: Option<&'a MetricRecord>,
     regressions: Option<&'a MetricRecord>,
     stable: Option<&'a MetricRecord>,
@@ -70,28 +70,28 @@ impl<'a> MetricRecords<'a> {
     }
 
     /// Whether a required case has failed in the last measurement that had one.
-    pub fn has_failed_required_case(self) -> bool {
+    pub(crate) fn has_failed_required_case(self) -> bool {
         self.required.is_some_and(has_just_failed)
     }
 
-    pub fn has_regression(self) -> bool {
+    pub(crate) fn has_regression(self) -> bool {
         self.regressions.is_some_and(has_just_failed)
     }
 
-    pub fn has_lost_pairwise(self) -> bool {
+    pub(crate) fn has_lost_pairwise(self) -> bool {
         self.pairwise.is_some_and(has_just_failed)
     }
 
-    pub fn exceeds_token_ratio(self) -> bool {
+    pub(crate) fn exceeds_token_ratio(self) -> bool {
         self.token_ratio.is_some_and(has_just_failed)
     }
 
-    pub fn pairwise(self) -> Option<PairwiseResult> {
+    pub(crate) fn pairwise(self) -> Option<PairwiseResult> {
         PairwiseResult::of(self.pairwise?)
     }
 
     /// The side record that fails the metric, whatever its value and `failureLimit` are.
-    pub fn failed_side(self) -> Option<&'a MetricRecord> {
+    pub(crate) fn failed_side(self) -> Option<&'a MetricRecord> {
         [self.regressions, self.required, self.pairwise, self.token_ratio]
             .into_iter()
             .flatten()
@@ -99,7 +99,7 @@ impl<'a> MetricRecords<'a> {
     }
 
     /// What the failure of this metric says about both versions.
-    pub fn failure_evidence(self) -> FailureEvidence {
+    pub(crate) fn failure_evidence(self) -> FailureEvidence {
         let has_required_case = self.has_failed_required_case();
         let deciding = self.required.into_iter().chain([self.own]);
         let is_worse =
@@ -117,7 +117,7 @@ impl<'a> MetricRecords<'a> {
     }
 
     /// The cases that both versions have got so far. `None` before the first.
-    pub fn pairs(self) -> Option<PairCounts> {
+    pub(crate) fn pairs(self) -> Option<PairCounts> {
         let (evidence, stable) = (self.own.evidence()?, self.stable?.last.last()?);
         let total = u32::try_from(evidence.samples).ok()?;
         let [candidate, of_stable] =
@@ -126,7 +126,7 @@ impl<'a> MetricRecords<'a> {
     }
 
     /// The samples or the cases that decide, for a status or a commit message.
-    pub fn findings(self) -> Option<String> {
+    pub(crate) fn findings(self) -> Option<String> {
         if self.own.confirmation().is_some_and(Confirmation::fails) {
             return self.own.findings(None);
         }

@@ -17,7 +17,7 @@ use serin_workload::AgentSide;
 pub struct Stability {
     /// The pods that have restarted or failed, by name.
     #[serde(skip_serializing_if = "is_default")]
-    pub pods: BTreeMap<String, CountedPod>,
+    pub(crate) pods: BTreeMap<String, CountedPod>,
     /// `None`: its pods stay ready.
     #[serde(skip_serializing_if = "is_default")]
     pub instability: Option<Instability>,
@@ -26,14 +26,14 @@ pub struct Stability {
 /// What has been counted of one pod.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub struct CountedPod {
-    pub restarts: u32,
+pub(crate) struct CountedPod {
+    pub(crate) restarts: u32,
     /// Since when it is not ready. The next restart belongs to this outage.
     #[serde(skip_serializing_if = "is_default")]
-    pub outage: Option<Timestamp>,
+    pub(crate) outage: Option<Timestamp>,
     /// Whether it has had a part in the instability.
     #[serde(skip_serializing_if = "is_default")]
-    pub has_failed: bool,
+    pub(crate) has_failed: bool,
 }
 
 /// Failures without a long enough time of readiness between them.
@@ -43,25 +43,25 @@ pub struct Instability {
     /// When the first one was seen. The progress deadline counts from then.
     pub since: Timestamp,
     /// When the last one was seen, or has ended.
-    pub last_failure: Timestamp,
+    pub(crate) last_failure: Timestamp,
     /// When the last pod that was down has recovered. `None`: one is down.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub recovered: Option<Timestamp>,
-    pub failures: u32,
+    pub(crate) recovered: Option<Timestamp>,
+    pub(crate) failures: u32,
     /// The restarts of the pods in this time.
     #[serde(default)]
-    pub restarts: u32,
+    pub(crate) restarts: u32,
     /// The last exit of a container, or else the container that has failed its readiness probe.
-    pub cause: String,
+    pub(crate) cause: String,
 }
 
 impl Instability {
-    pub fn is_repeated(&self) -> bool {
+    pub(crate) fn is_repeated(&self) -> bool {
         self.failures > 1
     }
 
     /// How long the pods have to stay ready.
-    pub fn calm_needed(&self, side: AgentSide, deadline: SignedDuration) -> SignedDuration {
+    pub(crate) fn calm_needed(&self, side: AgentSide, deadline: SignedDuration) -> SignedDuration {
         if self.is_repeated() || side == AgentSide::Stable { deadline } else { deadline / 2 }
     }
 
@@ -71,7 +71,7 @@ impl Instability {
     }
 
     /// Whether the pods still fail after the progress deadline.
-    pub fn is_overdue(&self, deadline: SignedDuration, now: Timestamp) -> bool {
+    pub(crate) fn is_overdue(&self, deadline: SignedDuration, now: Timestamp) -> bool {
         let failing_until = if self.recovered.is_some() { self.last_failure } else { now };
         self.is_repeated() && failing_until >= after(self.since, deadline)
     }

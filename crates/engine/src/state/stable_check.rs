@@ -10,22 +10,22 @@ use serin_measurement::cases::SuspectCase;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StableCheck {
     /// The record ends when the stable Deployment gets another version.
-    pub version: Digest,
+    pub(crate) version: Digest,
     /// The rollout or the waiting candidate, and the last restart. With another one, Serin asks
     /// again at once.
-    pub occasion: String,
+    pub(crate) occasion: String,
     /// The time of the first question on this occasion.
-    pub since: Timestamp,
-    pub at: Timestamp,
-    pub finding: StableFinding,
+    pub(crate) since: Timestamp,
+    pub(crate) at: Timestamp,
+    pub(crate) finding: StableFinding,
     /// The last suspect that stable was asked about.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub suspect: Option<SuspectCase>,
+    pub(crate) suspect: Option<SuspectCase>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "state", rename_all = "camelCase")]
-pub enum StableFinding {
+pub(crate) enum StableFinding {
     Answers,
     /// Stable was rate limited, or the candidate has not answered either.
     Unclear,
@@ -47,16 +47,16 @@ pub enum StableFinding {
 
 impl StableCheck {
     /// Since when stable is down, if that was found on this `occasion`.
-    pub fn down_since(&self, occasion: &str) -> Option<Timestamp> {
+    pub(crate) fn down_since(&self, occasion: &str) -> Option<Timestamp> {
         let StableFinding::Down { since, .. } = self.finding else { return None };
         (self.occasion == occasion).then_some(since)
     }
 
-    pub fn has_missed(&self) -> bool {
+    pub(crate) fn has_missed(&self) -> bool {
         !matches!(self.finding, StableFinding::Answers | StableFinding::Unclear)
     }
 
-    pub fn fails_case(&self) -> bool {
+    pub(crate) fn fails_case(&self) -> bool {
         matches!(self.finding, StableFinding::FailsCase { .. })
     }
 

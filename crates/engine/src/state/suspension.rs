@@ -9,7 +9,7 @@ use serin_api::duration::after;
 
 impl RolloutState {
     /// Notes the start of a suspension. At its end, moves each timer by its duration.
-    pub fn note_suspension(&mut self, is_suspended: bool, now: Timestamp) {
+    pub(crate) fn note_suspension(&mut self, is_suspended: bool, now: Timestamp) {
         if is_suspended && self.active.is_some() {
             self.pods.timers.suspended.stop(now);
         } else if let Some(lost) = self.pods.timers.suspended.resume(now) {

@@ -9,11 +9,11 @@ use serin_base::text::{inert, some_of};
 
 /// `status.pods.unguarded` of an AgentRollout.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct UnguardedCases {
+pub(crate) struct UnguardedCases {
     /// A hash of the tests that had these cases.
-    pub tests: String,
+    pub(crate) tests: String,
     /// A digest of each case, by its name. An edit of the case may correct it.
-    pub cases: BTreeMap<String, String>,
+    pub(crate) cases: BTreeMap<String, String>,
 }
 
 impl RolloutState {

@@ -8,7 +8,6 @@ use serin_base::ids::RolloutId;
 /// A recipient has got an outcome.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct OutcomeReceipt {
-    /// The rollout.
     pub rollout: RolloutId,
     /// Whether it is the rollback. A promotion can be reverted, which is a second outcome.
     pub is_rollback: bool,

@@ -348,7 +348,7 @@ fn not_promoted(agent: &AgentContext<'_>, next: &Transition) -> Option<Condition
 
 /// Why the manifest in git, or that of the PromptPack, is not applied. Until Serin has read git,
 /// the live condition stays.
-pub fn why_not_synced(world: &World) -> Option<(Reason, String)> {
+pub(crate) fn why_not_synced(world: &World) -> Option<(Reason, String)> {
     let AgentOrigin::Git(GitView { manifest_status, .. }) = &world.origin else { return None };
     match manifest_status {
         ManifestStatus::Valid => None,

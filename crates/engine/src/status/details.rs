@@ -61,7 +61,7 @@ pub struct ReleaseDetails {
     /// The text of its `ReleaseId`.
     pub id: String,
     /// The message of the condition, without the id.
-    pub message: String,
+    pub(crate) message: String,
     pub verdict: ReleaseVerdict,
     /// Why Serin does not apply the manifest. The verdict can have a more urgent cause.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -71,7 +71,7 @@ pub struct ReleaseDetails {
     pub is_settling: bool,
     /// Whether it gets no verdict, because a newer commit waits behind it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_replaced: bool,
+    pub(crate) is_replaced: bool,
     /// The annotation `serin.dev/retry` that the agent had at the time of the verdict.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry: Option<String>,
@@ -166,7 +166,7 @@ impl ReleaseDetails {
 }
 
 impl RevertState {
-    pub fn message(&self) -> Option<&str> {
+    pub(crate) fn message(&self) -> Option<&str> {
         match self {
             Self::InProgress { message } | Self::Blocked { message, .. } => Some(message),
             Self::NotNeeded => None,

@@ -10,13 +10,13 @@ use serin_base::object::Kind;
 use serin_workload::{A2aAddress, A2aClient, Facades, ManagementPorts, a2a_clients, peer_url};
 
 /// The fields of the status that this file renders.
-pub const FIELDS: [&str; 3] = ["serviceEndpoint", "managementEndpoints", "a2a"];
+pub(crate) const FIELDS: [&str; 3] = ["serviceEndpoint", "managementEndpoints", "a2a"];
 
 /// The path of the agent card of an A2A agent.
 const AGENT_CARD: &str = "/.well-known/agent.json";
 
 /// Renders the [`FIELDS`] of an agent that has a Service.
-pub fn render(agent: &AgentContext<'_>) -> Map<String, Value> {
+pub(crate) fn render(agent: &AgentContext<'_>) -> Map<String, Value> {
     let mut fields = Map::new();
     let (live, name) = (&agent.world.agent, service_name(&agent.world.agent));
     let service = agent.world.live(&Kind::SERVICE, name).filter(|s| s.is_controlled_by(&agent.uid));

@@ -46,10 +46,10 @@ use serin_manifest::apply::drift::overwritten;
 use serin_manifest::apply::{owned_fields, remove_additions};
 use serin_workload::AgentSide;
 
-pub use conditions::why_not_synced;
+pub(crate) use conditions::why_not_synced;
 
 /// The status of an agent with a valid spec.
-pub fn render(
+pub(crate) fn render(
     agent: &AgentContext<'_>,
     next: &Transition,
     report: &RolloutReport,
@@ -116,7 +116,7 @@ fn old_stable_pods(agent: &AgentContext<'_>, state: &RolloutState) -> Option<u32
 }
 
 /// The status of a suspended agent. `afterwards` has the writes that would follow the suspension.
-pub fn render_suspended(
+pub(crate) fn render_suspended(
     agent: &AgentContext<'_>,
     next: &Transition,
     report: &RolloutReport,
@@ -159,7 +159,7 @@ pub fn render_suspended(
 }
 
 /// The message of the condition `Suspended` if the cluster has no change that git lacks.
-pub const OVERWRITES_NOTHING: &str = "unsuspending overwrites no manual change";
+pub(crate) const OVERWRITES_NOTHING: &str = "unsuspending overwrites no manual change";
 
 /// `status.rollout`. It stays after the rollout and says how it ended.
 fn rollout(agent: &AgentContext<'_>, report: &RolloutReport, problems: &WorkloadErrors) -> Option<Value> {
@@ -203,7 +203,7 @@ fn rollout(agent: &AgentContext<'_>, report: &RolloutReport, problems: &Workload
 
 /// The status of an agent with an invalid spec, and its message. Pods keep running, so the fields
 /// about them stay.
-pub fn render_invalid(world: &World, errors: &[FieldError], now: Timestamp) -> (Object, String) {
+pub(crate) fn render_invalid(world: &World, errors: &[FieldError], now: Timestamp) -> (Object, String) {
     let agent = &world.agent;
     let mut status = agent.at("/status").and_then(Value::as_object).cloned().unwrap_or_default();
     let kept = ["phase", "replicas", "activeVersion", "rollout"];
@@ -220,7 +220,7 @@ pub fn render_invalid(world: &World, errors: &[FieldError], now: Timestamp) -> (
 
 /// The status of an agent in git that the Omnia operator manages too. All fields but these two
 /// conditions are those of the operator.
-pub fn render_contested(world: &World, message: &str, now: Timestamp) -> Object {
+pub(crate) fn render_contested(world: &World, message: &str, now: Timestamp) -> Object {
     let conditions = [
         Condition::is_false(ConditionType::Synced, Reason::ManagedByOperator, message),
         Condition::is_true(ConditionType::Stalled, Reason::ManagedByOperator, message),
@@ -237,7 +237,7 @@ pub const BEING_DELETED: &str = "being deleted";
 pub const NO_PROVIDERS: &str = "the agent has no Providers";
 
 /// The status of an agent whose deletion waits. Its rollout has ended.
-pub fn render_deleted(agent: &Object, message: &str) -> Object {
+pub(crate) fn render_deleted(agent: &Object, message: &str) -> Object {
     let mut status = owned_fields(agent, FieldManager::Rollout, Part::Status);
     let mut conditions = status.at("/status/conditions").and_then(Value::as_array).cloned().unwrap_or_default();
     conditions.retain(|condition| condition["type"] != *ConditionType::RolloutActive.to_string());

@@ -113,7 +113,7 @@ fn promoted_pods(stable: &Deployment, state: &RolloutState, rollout: &ActiveRoll
 }
 
 /// Reports on an agent with a valid spec. `decision` is the one that is due.
-pub fn report(
+pub(crate) fn report(
     agent: &AgentContext<'_>,
     next: &Transition,
     decision: Option<&Decision>,
@@ -146,7 +146,7 @@ pub fn report(
 }
 
 /// What an agent with a valid spec waits for. `decision` is the one that is due.
-pub fn waits_for(agent: &AgentContext<'_>, next: &Transition, decision: Option<&Decision>) -> Option<WaitsFor> {
+pub(crate) fn waits_for(agent: &AgentContext<'_>, next: &Transition, decision: Option<&Decision>) -> Option<WaitsFor> {
     if let Some((Reason::ManifestInvalid | Reason::ManifestRefused, _)) = why_not_synced(agent.world) {
         return Some(WaitsFor::of_manifests());
     }

@@ -20,7 +20,7 @@ use serin_manifest::decision::{Decision, Outcome};
 pub const REVERTING: &str = "Serin is reverting it";
 
 /// The same for a followed Deployment, while Serin does not know that it will commit anything.
-pub const SEARCHING: &str = "Serin is looking for a commit to revert";
+pub(crate) const SEARCHING: &str = "Serin is looking for a commit to revert";
 
 /// How a message about the rejected version of a followed Deployment begins. Git may not have it.
 pub const DEPLOYMENT_HAS: &str = "the Deployment has the rejected version";

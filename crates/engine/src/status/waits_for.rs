@@ -77,7 +77,7 @@ impl WaitsFor {
     }
 
     /// A wait for the end of a freeze. Without an end, a person has to lift the freeze.
-    pub fn of_freeze(until: Option<Timestamp>) -> Self {
+    pub(crate) fn of_freeze(until: Option<Timestamp>) -> Self {
         Self { until, needs_person: until.is_none(), ..Self::of(WaitCause::Freeze) }
     }
 
@@ -131,7 +131,7 @@ impl WaitsFor {
     }
 
     /// Whether the CRD of AgentRuntimes lacks the field, as that of Omnia does.
-    pub fn is_in_summary(world: &World) -> bool {
+    pub(crate) fn is_in_summary(world: &World) -> bool {
         world.server.unknown_fields.contains("status.rollout.waitsFor")
     }
 

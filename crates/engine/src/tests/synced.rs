@@ -3,9 +3,9 @@
 use serde_json::{Value, json};
 
 use super::Bench;
-use crate::Plan;
 use crate::facts::Fact;
 use crate::input::git::{AgentOrigin, ManifestStatus};
+use crate::plan::Plan;
 
 const WHY: &str = "agent.yaml:14:9: spec.rollout.steps[0].setWeight: must be at most 100";
 

@@ -39,7 +39,7 @@ use serin_workload::{
 
 /// The patch that sets `spec.replicas` of the AgentRollout `live` for an autoscaler, or removes the
 /// field when autoscaling ends. `None`: nothing has changed.
-pub fn prepare_scale(agent: &AgentContext<'_>, live: &Object) -> Option<MergePatch> {
+pub(crate) fn prepare_scale(agent: &AgentContext<'_>, live: &Object) -> Option<MergePatch> {
     let replicas = agent.spec.autoscaling.map(|_| agent.total_replicas());
     if live.integer("/spec/replicas") == replicas.map(i64::from) {
         return None;
@@ -48,7 +48,7 @@ pub fn prepare_scale(agent: &AgentContext<'_>, live: &Object) -> Option<MergePat
 }
 
 /// Adds the number of pods to the status of the AgentRollout, and what an autoscaler reads.
-pub fn add_scale_status(agent: &AgentContext<'_>, status: &mut Value) {
+pub(crate) fn add_scale_status(agent: &AgentContext<'_>, status: &mut Value) {
     status["replicas"] = agent.total_replicas().into();
     if agent.spec.autoscaling.is_some() {
         status["selector"] =
@@ -57,17 +57,17 @@ pub fn add_scale_status(agent: &AgentContext<'_>, status: &mut Value) {
 }
 
 /// The autoscaler and the PodDisruptionBudget of an agent.
-pub struct ScalingObjects<'a> {
+pub(crate) struct ScalingObjects<'a> {
     /// The objects to apply.
-    pub needed: Vec<Object>,
+    pub(crate) needed: Vec<Object>,
     /// The live objects to delete.
-    pub unneeded: Vec<&'a Arc<Object>>,
+    pub(crate) unneeded: Vec<&'a Arc<Object>>,
     /// Why the agent has no autoscaler.
-    pub problem: Option<(Reason, String)>,
+    pub(crate) problem: Option<(Reason, String)>,
 }
 
 /// Decides which of these objects the agent needs.
-pub fn objects<'a>(agent: &AgentContext<'a>, rollout: Option<&ActiveRollout>) -> ScalingObjects<'a> {
+pub(crate) fn objects<'a>(agent: &AgentContext<'a>, rollout: Option<&ActiveRollout>) -> ScalingObjects<'a> {
     match WorkloadOwner::of(&agent.world.agent) {
         WorkloadOwner::Agent => generated_objects(agent),
         WorkloadOwner::Source => objects_from_git(agent, rollout),
@@ -149,7 +149,7 @@ fn objects_from_git<'a>(agent: &AgentContext<'a>, rollout: Option<&ActiveRollout
 
 /// Why the autoscaler does not work, in its own words. If that is too new to report, the error says
 /// when to look again.
-pub fn failure(agent: &AgentContext<'_>) -> Option<Result<String, Timestamp>> {
+pub(crate) fn failure(agent: &AgentContext<'_>) -> Option<Result<String, Timestamp>> {
     let (kind, conditions) = match agent.spec.autoscaling?.kind {
         AutoscalerKind::Hpa => (Kind::HORIZONTAL_POD_AUTOSCALER, ["AbleToScale", "ScalingActive"].as_slice()),
         AutoscalerKind::Keda => (Kind::SCALED_OBJECT, ["Ready"].as_slice()),

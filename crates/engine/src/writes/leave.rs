@@ -43,7 +43,7 @@ pub(super) fn plan(world: &World, objects: &ToolObjects, now: Timestamp, plan: &
 }
 
 /// After a switch to `follow.inPlace`, deletes the objects that Serin has created for canaries.
-pub fn plan_end_of_canaries(agent: &AgentContext<'_>, plan: &mut Plan) {
+pub(crate) fn plan_end_of_canaries(agent: &AgentContext<'_>, plan: &mut Plan) {
     let world = agent.world;
     // Anybody who may edit the agent can have set the field in the cluster.
     if !agent.is_synced() || !world.deployments_are_current || why_canaries_stay(world).is_some() {
@@ -61,7 +61,7 @@ pub fn plan_end_of_canaries(agent: &AgentContext<'_>, plan: &mut Plan) {
 }
 
 /// Why an agent in place still needs Serin's pods.
-pub fn why_canaries_stay(world: &World) -> Option<String> {
+pub(crate) fn why_canaries_stay(world: &World) -> Option<String> {
     own_deployments(&world.agent, &world.live).iter().flatten().next()?;
     Some(format!("Serin's pods keep serving {}", why_needed(world, world.other_tool.as_ref()?)?))
 }

@@ -16,16 +16,16 @@
 //! | Who manages an agent in a cluster with the Omnia operator? | `omnia_operator` |
 
 pub mod adoption;
-pub mod autoscaler;
+pub(crate) mod autoscaler;
 mod earlier_template;
 mod followed;
-pub mod leave;
-pub mod omnia_operator;
+pub(crate) mod leave;
+pub(crate) mod omnia_operator;
 pub(super) mod pod_template;
 mod readiness_gate;
-pub mod record;
-pub mod release;
+pub(crate) mod record;
+pub(crate) mod release;
 mod rendering;
 mod restart;
 pub mod user_objects;
-pub mod workloads;
+pub(crate) mod workloads;

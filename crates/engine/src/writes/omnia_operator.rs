@@ -75,15 +75,15 @@ pub fn is_contested(agent: &Object, now: Timestamp) -> bool {
 }
 
 /// Why Serin does not evaluate the rollout of an agent now.
-pub struct Handover {
-    pub message: String,
-    pub wake_at: Option<Timestamp>,
+pub(crate) struct Handover {
+    pub(crate) message: String,
+    pub(crate) wake_at: Option<Timestamp>,
     /// Whether the operator has taken the agent back, so that a person has to act.
-    pub is_contested: bool,
+    pub(crate) is_contested: bool,
 }
 
 /// Plans the writes for an agent that Serin does not manage now. `None`: it does.
-pub fn plan(world: &World, now: Timestamp, plan: &mut Plan) -> Option<Handover> {
+pub(crate) fn plan(world: &World, now: Timestamp, plan: &mut Plan) -> Option<Handover> {
     let agent = &world.agent;
     let taking_over = || "taking the agent over from the Omnia operator".to_owned();
     // The operator may not have seen a new agent yet.
@@ -116,7 +116,7 @@ pub fn plan(world: &World, now: Timestamp, plan: &mut Plan) -> Option<Handover> 
 
 /// Plans the removal of the finalizer from an agent in git that is being deleted. The operator may
 /// no longer run.
-pub fn plan_deletion(world: &World, plan: &mut Plan) {
+pub(crate) fn plan_deletion(world: &World, plan: &mut Plan) {
     if has_finalizer(&world.agent) && tracked_by(&world.agent).is_some() {
         plan_removal_of_finalizer(&world.agent, &json!({}), plan);
     }
@@ -124,14 +124,14 @@ pub fn plan_deletion(world: &World, plan: &mut Plan) {
 
 /// The merge patch that makes Serin the owner of the fields that the operator has set in `live`. It
 /// has to come before the first apply, which would otherwise leave them there.
-pub fn take_fields(agent: &AgentContext<'_>, live: &Object) -> Option<MergePatch> {
+pub(crate) fn take_fields(agent: &AgentContext<'_>, live: &Object) -> Option<MergePatch> {
     Takeover::of(&agent.world.agent)?;
     MergePatch::of(live, Part::Main, take_ownership(live, FieldManager::Rollout)?)
 }
 
 /// The stable Deployment with the template of the operator, if its pods run what `rendered` would
 /// run. `None`: the pods have to be replaced, or are already those of Serin.
-pub fn with_kept_template(agent: &AgentContext<'_>, rendered: &Object) -> Option<Object> {
+pub(crate) fn with_kept_template(agent: &AgentContext<'_>, rendered: &Object) -> Option<Object> {
     let live = agent.world.live(&Kind::DEPLOYMENT, rendered.name())?;
     // Most agents never belonged to the operator, and need no second hash.
     if live.annotation(KEPT_TEMPLATE_ANNOTATION).is_none() && live.annotation(APPLIED_ANNOTATION).is_some() {

@@ -19,7 +19,12 @@ use serin_manifest::decision::{Decision, PlannedObject, plan_object};
 
 /// Plans the write of the state to the AgentRollout. Returns whether the AgentRollout has to be
 /// created first. `waits_for` goes into its summary.
-pub fn plan_record(agent: &AgentContext<'_>, next: &Transition, waits_for: Option<Value>, plan: &mut Plan) -> bool {
+pub(crate) fn plan_record(
+    agent: &AgentContext<'_>,
+    next: &Transition,
+    waits_for: Option<Value>,
+    plan: &mut Plan,
+) -> bool {
     let state = &next.state;
     let key = ObjectKey::agent_rollout(&agent.key);
     let refusals = [agent.world.server.refused_applies.get(&key), agent.world.server.refused_deletes.get(&key)];
@@ -66,7 +71,7 @@ pub fn plan_record(agent: &AgentContext<'_>, next: &Transition, waits_for: Optio
 
 /// Whether `plan` records nothing but the measurements among `facts`, and all of them have passed
 /// or leave their verdict open.
-pub fn adds_only_measurements(facts: &[Fact], plan: &Plan) -> bool {
+pub(crate) fn adds_only_measurements(facts: &[Fact], plan: &Plan) -> bool {
     let is_routine = |fact: &Fact| {
         matches!(fact, Fact::Measured { measurement, .. }
             if measurement.passed && !measurement.is_held())
@@ -84,7 +89,7 @@ fn changes_only_metrics(patch: &Value) -> bool {
 }
 
 /// Plans the write of the status of the AgentRuntime.
-pub fn plan_status(world: &World, mut status: Object, plan: &mut Plan) {
+pub(crate) fn plan_status(world: &World, mut status: Object, plan: &mut Plan) {
     let agent = world.agent.as_ref();
     plan_details_in_summary(world, &status, plan);
     for field in &world.server.unknown_fields {
@@ -152,7 +157,7 @@ fn differ_only_in_old_pods(written: &Object, status: &Object) -> bool {
 
 /// Returns a decision about an agent in git, for the caller to commit. For any other agent, adds a
 /// patch of the live object to the plan instead.
-pub fn commit_or_patch(agent: &AgentContext<'_>, decision: Decision, plan: &mut Plan) -> Option<Decision> {
+pub(crate) fn commit_or_patch(agent: &AgentContext<'_>, decision: Decision, plan: &mut Plan) -> Option<Decision> {
     if let AgentOrigin::Git(_) = &agent.world.origin {
         return Some(decision);
     }

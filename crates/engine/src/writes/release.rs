@@ -101,7 +101,7 @@ pub(super) fn plan(world: &World, now: Timestamp, plan: &mut Plan) -> Option<Str
 const RELEASED: &str = "released";
 
 /// When all proxies follow the released routes. `None`: they do, or the time is not recorded yet.
-pub fn routes_effective_at(world: &World, now: Timestamp) -> Option<Timestamp> {
+pub(crate) fn routes_effective_at(world: &World, now: Timestamp) -> Option<Timestamp> {
     let since = world.state.routes.as_ref().filter(|routes| routes.revision == RELEASED)?.since;
     Some(after(since, PROPAGATION_TIME)).filter(|at| *at > now)
 }

@@ -25,11 +25,11 @@ const SECONDS_BEFORE_TRAFFIC: u32 = 5;
 
 /// The objects of a version cannot be rendered.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RenderingProblem {
+pub(crate) struct RenderingProblem {
     /// The condition of the AgentRuntime that shows the error.
-    pub condition: ConditionType,
-    pub reason: Reason,
-    pub message: String,
+    pub(crate) condition: ConditionType,
+    pub(crate) reason: Reason,
+    pub(crate) message: String,
 }
 
 impl From<&UnresolvedReference> for RenderingProblem {
@@ -46,7 +46,7 @@ impl From<RenderError> for RenderingProblem {
 }
 
 /// Renders the objects of `version` with this number of pods, in the order in which to apply them.
-pub fn render(
+pub(crate) fn render(
     agent: &AgentContext<'_>,
     side: AgentSide,
     version: &AgentVersion,

@@ -21,7 +21,7 @@ use serin_api::workload::WorkloadOwner;
 use serin_base::object::{MergePatch, Object, Part, merge_patch_between};
 
 /// Plans the writes of the `edited` objects for the next `state`. Returns why a write is refused.
-pub fn plan(
+pub(crate) fn plan(
     agent: &AgentContext<'_>,
     state: &RolloutState,
     edited: Vec<(Stage, Object)>,
@@ -56,7 +56,7 @@ pub fn before_prune(object: &Object) -> Option<MergePatch> {
 }
 
 /// Plans the last writes for an agent that is being deleted. Returns what holds the deletion.
-pub fn plan_deletion(world: &World, now: Timestamp, plan: &mut Plan) -> Option<String> {
+pub(crate) fn plan_deletion(world: &World, now: Timestamp, plan: &mut Plan) -> Option<String> {
     if !has_finalizer(&world.agent) {
         return None;
     }
@@ -93,7 +93,7 @@ fn plan_patches(world: &World, edited: Vec<(Stage, Object)>, plan: &mut Plan) ->
 }
 
 /// Whether Serin has changed objects of the user for this agent.
-pub fn has_finalizer(agent: &Object) -> bool {
+pub(crate) fn has_finalizer(agent: &Object) -> bool {
     agent.finalizers().any(|finalizer| finalizer == ROUTING_FINALIZER)
 }
 

@@ -37,17 +37,17 @@ use serin_workload::AgentSide;
 
 /// Why objects cannot be written.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct WorkloadErrors {
+pub(crate) struct WorkloadErrors {
     /// Errors of the stable version, by the condition of the AgentRuntime that shows them.
-    pub stable: BTreeMap<ConditionType, (Reason, String)>,
+    pub(crate) stable: BTreeMap<ConditionType, (Reason, String)>,
     /// The error of the candidate.
-    pub candidate: Option<String>,
+    pub(crate) candidate: Option<String>,
     /// The error of the routes.
-    pub routes: Option<String>,
+    pub(crate) routes: Option<String>,
 }
 
 /// Plans the writes for both versions.
-pub fn plan(
+pub(crate) fn plan(
     agent: &AgentContext<'_>,
     state: &RolloutState,
     targets: DeploymentTargets,
@@ -452,6 +452,6 @@ pub(super) fn without_surge(deployment: &mut Object) {
 }
 
 /// Applies an object as the rollout engine.
-pub fn apply(object: Object, live: Option<&Object>, part: Part) -> Write {
+pub(crate) fn apply(object: Object, live: Option<&Object>, part: Part) -> Write {
     Write::Apply(Box::new(Apply { object, manager: FieldManager::Rollout, expect: Expect::of(live), part }))
 }

@@ -172,9 +172,7 @@ impl HostSettings {
 pub enum RequestUse {
     /// If the git server refuses its push.
     WhenRefused,
-    /// Always.
     Always,
-    /// Never.
     Never,
 }
 
@@ -207,7 +205,6 @@ pub struct PullRequest {
 /// Whether a pull request is open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RequestState {
-    /// It is open.
     Open,
     /// It was merged.
     Merged,

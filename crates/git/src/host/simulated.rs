@@ -30,8 +30,7 @@ pub struct SimulatedRequest {
     /// Whether its reviews and checks allow a merge.
     pub is_approved: bool,
     /// The commit of its merge.
-    pub merged_as: Option<CommitSha>,
-    /// Its comments.
+    pub(crate) merged_as: Option<CommitSha>,
     pub comments: Vec<String>,
 }
 

@@ -18,7 +18,6 @@ pub struct LoggedCommit {
     pub sha: CommitSha,
     /// Its parent. `None`: the first commit.
     pub parent: Option<CommitSha>,
-    /// The message.
     pub message: String,
     /// Author and committer.
     pub author: Author,

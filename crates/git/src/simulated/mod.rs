@@ -20,5 +20,5 @@ mod repository;
 mod tests;
 
 pub use history::LoggedCommit;
-pub use person::{RevertError, SimulatedPerson};
+pub use person::SimulatedPerson;
 pub use repository::{GitCall, GitFault, SimulatedRepository};

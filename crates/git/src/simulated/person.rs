@@ -18,16 +18,10 @@ pub struct SimulatedPerson {
 pub enum RevertError {
     /// The branch does not exist.
     #[error("branch \"{branch}\" not found")]
-    NoBranch {
-        /// The branch.
-        branch: BranchName,
-    },
+    NoBranch { branch: BranchName },
     /// The commit does not exist.
     #[error("commit {commit} not found")]
-    NoCommit {
-        /// The commit.
-        commit: CommitSha,
-    },
+    NoCommit { commit: CommitSha },
     /// A later commit changed the same file.
     #[error("{path} has changed since commit {commit}")]
     Conflict {

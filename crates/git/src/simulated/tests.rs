@@ -5,6 +5,7 @@ use futures::executor::block_on;
 use futures::{FutureExt, StreamExt};
 use jiff::Timestamp;
 
+use super::person::RevertError;
 use super::*;
 use crate::{Author, NewCommit, Publication, PublishOutcome, Repository, RepositoryError, Revision};
 use serin_base::ids::{BranchName, CommitSha, TreePath};

@@ -42,7 +42,7 @@ pub use edited_pods::write_of_edited_pods;
 pub use large_prune::{CONFIRM_PRUNE, stop_large_prune};
 pub use managed_fields::{owned_fields, take_ownership};
 pub use objects_in_use::{ObjectsInUse, outliving, release_with_agents};
-pub use ownership::{ObjectOwner, tracked_by, tracking_id};
+pub use ownership::tracked_by;
 pub use packs_in_use::has_other_config_map;
 pub use packs_in_use::{PackEdit, PackInUse, PacksInUse, is_same_version, publish_command};
 pub use plan::{Prune, SkippedObject, SyncPlan, is_of_source};

@@ -117,7 +117,7 @@ impl<'a> SourceViews<'a> {
 
     /// Why `source`, which contains the object, must not apply it. `None` if it may, or if the
     /// owner is undecided.
-    pub fn refusal(&self, key: &ObjectKey, tracked: Option<&'a str>, source: &SourceName) -> Option<String> {
+    pub(crate) fn refusal(&self, key: &ObjectKey, tracked: Option<&'a str>, source: &SourceName) -> Option<String> {
         if tracked != Some(source.as_str())
             && let Some(why) = self.find(source.as_str()).and_then(|own| own.why_unbuilt(key))
         {
@@ -159,7 +159,7 @@ impl<'a> SourceViews<'a> {
 
     /// Why `source` must not take over an existing object that belongs to no source. `None` if it
     /// may.
-    pub fn adoption_refusal(&self, key: &ObjectKey, source: &SourceName) -> Option<String> {
+    pub(crate) fn adoption_refusal(&self, key: &ObjectKey, source: &SourceName) -> Option<String> {
         let adopts = self.find(source.as_str()).is_some_and(|own| own.rules.adopts(&key.kind));
         (!adopts).then(|| {
             let kind = KindRule::one(&key.kind);
@@ -168,14 +168,14 @@ impl<'a> SourceViews<'a> {
     }
 
     /// Whether `source` leaves an object to another tool.
-    pub fn skips(&self, key: &ObjectKey, source: &SourceName) -> bool {
+    pub(crate) fn skips(&self, key: &ObjectKey, source: &SourceName) -> bool {
         self.find(source.as_str()).is_some_and(|own| {
             own.rules.skips(&key.kind, &key.name) || own.skipped.is_some_and(|all| all.0.contains_key(key))
         })
     }
 
     /// Why `source` must not delete an object that is gone from its manifests. `None` if it may.
-    pub fn prune_refusal(&self, key: &ObjectKey, source: &SourceName) -> Option<String> {
+    pub(crate) fn prune_refusal(&self, key: &ObjectKey, source: &SourceName) -> Option<String> {
         if self.find(source.as_str()).is_some_and(|own| !own.may_apply(key)) {
             return Some(format!("the settings of source {source} no longer allow it"));
         }
@@ -216,7 +216,7 @@ impl<'a> SourceViews<'a> {
 }
 
 /// The value of the tracking annotation: `<source>:<group>/<kind>:<namespace>/<name>`.
-pub fn tracking_id(source: &SourceName, key: &ObjectKey) -> String {
+pub(crate) fn tracking_id(source: &SourceName, key: &ObjectKey) -> String {
     format!("{source}:{}", tracking_key(key))
 }
 

@@ -4,9 +4,10 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::apply::ownership::{ObjectOwner, tracking_id};
 use crate::apply::ownership::{SourceView, SourceViews};
 use crate::apply::plan::plan_sync;
-use crate::apply::{ObjectOwner, Prune, SyncPlan, tracked_by, tracking_id};
+use crate::apply::{Prune, SyncPlan, tracked_by};
 use crate::{Desired, Namespaces, Rules};
 use serin_api::names::{SOURCE_LABEL, TRACKING_ANNOTATION};
 use serin_base::ids::{SourceName, TreePath};

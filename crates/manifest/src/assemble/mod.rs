@@ -3,7 +3,7 @@
 //! [`Assembly::update`] moves from one commit to the next. Unchanged objects are shared between the
 //! two, so that a push with one change does not validate and compare everything again.
 
-pub mod content;
+pub(crate) mod content;
 mod workloads;
 
 use std::collections::{BTreeMap, BTreeSet};

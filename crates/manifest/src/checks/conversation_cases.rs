@@ -24,7 +24,7 @@ use crate::syntax::{CheckRule, Diagnostic, MAX_DIAGNOSTICS};
 use crate::test_files::{NOT_UTF_8, file_text, is_binary};
 
 /// Checks the ConfigMaps and the judges that templates name, if the manifests have them.
-pub fn check_references(
+pub(crate) fn check_references(
     desired: &Desired,
     is_checked: impl Fn(&ObjectKey) -> bool,
     mut read: impl FnMut(&TreePath) -> Option<Vec<u8>>,

@@ -1,15 +1,15 @@
 //! Checks that need several manifests, or those of an earlier commit.
 
 pub mod adoption;
-pub mod changes;
-pub mod conversation_cases;
-pub mod embedded_file;
-pub mod never_resolved;
+pub(crate) mod changes;
+pub(crate) mod conversation_cases;
+pub(crate) mod embedded_file;
+pub(crate) mod never_resolved;
 pub mod notes;
-pub mod omnia_images;
-pub mod other_agents;
-pub mod pack;
-pub mod queries;
+pub(crate) mod omnia_images;
+pub(crate) mod other_agents;
+pub(crate) mod pack;
+pub(crate) mod queries;
 pub mod references;
-pub mod routes;
-pub mod stages;
+pub(crate) mod routes;
+pub(crate) mod stages;

@@ -60,7 +60,6 @@ impl ManualOutcome {
 /// Where a rollout stands when a person decides about it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Progress {
-    /// The rollout.
     pub rollout: RolloutId,
     /// The number of the current step, and how many there are. `None`: all steps are done.
     pub step: Option<(usize, usize)>,

@@ -34,7 +34,7 @@ pub(super) fn remove(agent: &mut Object) {
 
 /// Whether two values are equal for the API server, which treats empty fields and defaults as
 /// absent.
-pub fn equals_without_defaults(a: &Value, b: &Value) -> bool {
+pub(crate) fn equals_without_defaults(a: &Value, b: &Value) -> bool {
     without_defaults(a) == without_defaults(b)
 }
 

@@ -163,9 +163,9 @@ pub struct ContentEdit {
     pub key: ObjectKey,
     pub file: TreePath,
     /// An object with the wanted content.
-    pub wanted: Arc<Object>,
+    pub(crate) wanted: Arc<Object>,
     /// The key that the object has after the edit.
-    pub new_key: ObjectKey,
+    pub(crate) new_key: ObjectKey,
 }
 
 impl ContentEdit {
@@ -173,7 +173,7 @@ impl ContentEdit {
     ///
     /// # Errors
     /// Why there is no edit.
-    pub fn new(now: &ContentItem, wanted: &ContentItem, found: Option<Arc<Object>>) -> Result<Self, String> {
+    pub(crate) fn new(now: &ContentItem, wanted: &ContentItem, found: Option<Arc<Object>>) -> Result<Self, String> {
         let lost = || format!("the history of {} lacks the earlier content of {}", wanted.file, wanted.key());
         Ok(Self { key: now.key(), file: now.file.clone(), wanted: found.ok_or_else(lost)?, new_key: wanted.key() })
     }
@@ -182,7 +182,7 @@ impl ContentEdit {
     ///
     /// # Errors
     /// If the file cannot be edited safely.
-    pub fn apply(&self, contents: &[u8], default_namespace: &str) -> Result<Vec<u8>, Blocked> {
+    pub(crate) fn apply(&self, contents: &[u8], default_namespace: &str) -> Result<Vec<u8>, Blocked> {
         let found = find_object(&self.file, contents, &self.key, default_namespace)?;
         found.replace(&with_content_of(found.object(), &self.wanted))
     }

@@ -144,7 +144,10 @@ fn lacks(desired: &Desired, key: &ObjectKey) -> bool {
 /// The edits that bring the `lost` objects back to a source that is built: their built files, and
 /// one new file with a pack. A pack gets other names, because the build would fail if a revert
 /// gives it back to the base.
-pub fn edits_of_overlay(lost: &[LostObject], default_namespace: &str) -> Result<BTreeMap<TreePath, Vec<u8>>, Blocked> {
+pub(crate) fn edits_of_overlay(
+    lost: &[LostObject],
+    default_namespace: &str,
+) -> Result<BTreeMap<TreePath, Vec<u8>>, Blocked> {
     let (pack, others): (Vec<_>, Vec<_>) = lost.iter().partition(|lost| lost.is_of_pack);
     let has_pack = pack.iter().any(|lost| lost.key.kind == Kind::PROMPT_PACK);
     let suffix = if has_pack { "-restored" } else { "" };
@@ -168,7 +171,7 @@ impl LostObject {
     ///
     /// # Errors
     /// If the file cannot be edited safely.
-    pub fn restore(&self, contents: Option<&[u8]>, default_namespace: &str) -> Result<Vec<u8>, Blocked> {
+    pub(crate) fn restore(&self, contents: Option<&[u8]>, default_namespace: &str) -> Result<Vec<u8>, Blocked> {
         let earlier = find_object(&self.earlier_file, &self.earlier_contents, &self.key, default_namespace)?;
         match contents.and_then(|contents| find_object(&self.file, contents, &self.key, default_namespace).ok()) {
             Some(other) => other.replace(earlier.object()),

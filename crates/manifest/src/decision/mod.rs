@@ -1,8 +1,7 @@
 //! A decision about a rollout, its edit of the manifest, and its commit message.
 //!
 //! Each kind of decision has a file: `promote`, `roll_back`, `revert`, `settle`, `trigger` and
-//! `reveal_base`. To add a kind, add a file, and a variant in a successor of the released
-//! [`Outcome`]. `engine/rules/decision.rs` decides when it is due.
+//! `reveal_base`. To add a kind, add a file, and a variant of [`Outcome`]. `engine/rules/decision.rs` decides when it is due.
 //!
 //! [`by_hand`] has the edits of the commands that people use instead, such as `serin promote`.
 //!
@@ -38,7 +37,6 @@ use serin_base::object::Object;
 use serin_measurement::summary::MetricSummary;
 
 pub use annotate::annotate;
-pub use candidate::equals_without_defaults;
 pub use edit::Blocked;
 pub use message::{commit_message, publish_message};
 pub use plan::{Planned, PlannedObject, plan, plan_object};
@@ -50,7 +48,6 @@ pub use trigger::{needs_history, with_history};
 /// One decision about one agent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Decision {
-    /// The agent.
     pub agent: AgentKey,
     /// The rollout that it ends. `None` unless it is a promotion or a rollback.
     pub rollout: Option<RolloutId>,

@@ -4,6 +4,7 @@ use serin_base::ids::TreePath;
 use serin_base::object::ObjectKey;
 
 use super::by_hand::{ManualEdit, Progress, RemovedCandidate};
+use super::candidate::equals_without_defaults;
 use super::*;
 use serin_base::ids::MetricValue;
 

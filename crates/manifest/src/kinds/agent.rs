@@ -18,7 +18,7 @@ use serin_base::object::Object;
 const STEPS: &str = "spec.rollout.steps";
 
 /// Checks the AgentRuntime `object`, whose document is `root`.
-pub fn check(object: &Object, root: &Node) -> Vec<Diagnostic> {
+pub(crate) fn check(object: &Object, root: &Node) -> Vec<Diagnostic> {
     let mut found: Vec<Diagnostic> = check_name(object, root).into_iter().collect();
     let of_workload = workload::rules::check_agent(object, root);
     let is_reported = |path: &str| of_workload.iter().any(|error| path.starts_with(&error.field));

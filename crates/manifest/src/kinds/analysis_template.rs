@@ -21,7 +21,7 @@ const CONDITION_HINT: &str = "write a condition such as `result[0] <= 0.05`; ope
 const PLACEHOLDER_HINT: &str = "only `{{args.<name>}}` is replaced";
 
 /// Checks the RolloutAnalysis `object`, whose document is `root`.
-pub fn check(object: &Object, root: &Node) -> Vec<Diagnostic> {
+pub(crate) fn check(object: &Object, root: &Node) -> Vec<Diagnostic> {
     let (metrics, mut found) = match RolloutAnalysis::read_with_hints(object) {
         Ok(template) => (template.metrics, Vec::new()),
         Err(invalid) => (Vec::new(), root.diagnostics(invalid)),
@@ -43,7 +43,7 @@ pub fn check(object: &Object, root: &Node) -> Vec<Diagnostic> {
 }
 
 /// The metrics of a step of `agent`, with their arguments.
-pub fn metrics_of_step(
+pub(crate) fn metrics_of_step(
     template: &RolloutAnalysis,
     step: &AnalysisStep,
     agent: &ObjectKey,
@@ -55,7 +55,11 @@ pub fn metrics_of_step(
 }
 
 /// Refuses a step that lacks arguments, or whose arguments make a request invalid.
-pub fn check_arguments(template: &RolloutAnalysis, step: &AnalysisStep, agent: &ObjectKey) -> Result<(), String> {
+pub(crate) fn check_arguments(
+    template: &RolloutAnalysis,
+    step: &AnalysisStep,
+    agent: &ObjectKey,
+) -> Result<(), String> {
     for Metric { name, mut query, .. } in metrics_of_step(template, step, agent)? {
         let checked = query.texts_mut().into_iter().try_for_each(|(kind, text)| kind.check(text));
         checked.map_err(|why| format!("metric {name:?} with these arguments: {why}"))?;

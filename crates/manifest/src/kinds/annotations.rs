@@ -49,7 +49,7 @@ fn known(kind: &Kind) -> &'static [&'static str] {
 }
 
 /// Checks the annotations of an object of this kind, whose document is `root`.
-pub fn check(kind: &Kind, root: &Node) -> Vec<Diagnostic> {
+pub(crate) fn check(kind: &Kind, root: &Node) -> Vec<Diagnostic> {
     let known = known(kind);
     let annotations = root.get("metadata").map_or(&[][..], |metadata| metadata.entries("annotations"));
     let ours = annotations.iter().filter(|entry| entry.key.starts_with(DOMAIN) && !NOTES.contains(&entry.key.as_str()));
@@ -128,7 +128,7 @@ fn ignored(value: &str) -> impl Iterator<Item = &str> {
 }
 
 /// Whether the value of an object's [`IGNORE_ANNOTATION`] turns a rule off.
-pub fn ignores(value: Option<&str>, rule: CheckRule) -> bool {
+pub(crate) fn ignores(value: Option<&str>, rule: CheckRule) -> bool {
     rule.is_optional() && value.is_some_and(|value| ignored(value).any(|name| name == rule.as_str()))
 }
 

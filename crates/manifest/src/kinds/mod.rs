@@ -1,10 +1,10 @@
 //! Checks of a single document that its schema cannot express.
 
-pub mod agent;
-pub mod analysis_template;
-pub mod annotations;
-pub mod keda;
-pub mod prompt_pack;
-pub mod provider_and_tools;
-pub mod rollout;
-pub mod standalone;
+pub(crate) mod agent;
+pub(crate) mod analysis_template;
+pub(crate) mod annotations;
+pub(crate) mod keda;
+pub(crate) mod prompt_pack;
+pub(crate) mod provider_and_tools;
+pub(crate) mod rollout;
+pub(crate) mod standalone;

@@ -7,7 +7,7 @@ use serin_base::object::Object;
 use crate::syntax::{CheckRule, Diagnostic, Node, names, quote};
 
 /// Checks the PromptPack `object`, whose document is `root`.
-pub fn check(object: &Object, root: &Node) -> Vec<Diagnostic> {
+pub(crate) fn check(object: &Object, root: &Node) -> Vec<Diagnostic> {
     let mut found = Vec::new();
     let mut warn = |field: &str, message: String, hint: &str| {
         found.push(root.diagnostic(CheckRule::Suspicious, field, message).hint(hint));

@@ -9,11 +9,11 @@ use serin_base::object::Kind;
 use crate::syntax::{CheckRule, Diagnostic, Node};
 
 /// The kinds that [`check`] is for.
-pub static KINDS: [Kind; 2] = [Kind::PROVIDER, Kind::TOOL_REGISTRY];
+pub(crate) static KINDS: [Kind; 2] = [Kind::PROVIDER, Kind::TOOL_REGISTRY];
 
 /// The warnings for the document `root`: the `problems` that its schema has found, and those that a
 /// schema cannot express.
-pub fn check(kind: &Kind, root: &Node, mut problems: Vec<Diagnostic>) -> Vec<Diagnostic> {
+pub(crate) fn check(kind: &Kind, root: &Node, mut problems: Vec<Diagnostic>) -> Vec<Diagnostic> {
     if let Some(spec) = root.get("spec") {
         problems.extend(if *kind == Kind::PROVIDER { provider(root, spec) } else { tool_registry(root, spec) });
     }

@@ -15,11 +15,11 @@ use crate::syntax::names::{MAX_LABEL, check_label};
 use crate::syntax::{CheckRule, Diagnostic, Node, quote};
 
 /// The message and the hint for an analysis without pods.
-pub const NO_PODS: (&str, &str) =
+pub(crate) const NO_PODS: (&str, &str) =
     ("the candidate has no pods at this step, so there is nothing to measure", "increase the weight before this step");
 
 /// Checks the rollout of `agent`, which is `object` in the document `root`.
-pub fn check(agent: &AgentRuntime, object: &Object, root: &Node) -> Vec<Diagnostic> {
+pub(crate) fn check(agent: &AgentRuntime, object: &Object, root: &Node) -> Vec<Diagnostic> {
     let Some(rollout) = &agent.rollout else { return Vec::new() };
     let mut check = Check { about: &|rule, field, message| root.diagnostic(rule, field, message), found: Vec::new() };
     if equals_spec(object) {
@@ -48,7 +48,7 @@ pub fn check(agent: &AgentRuntime, object: &Object, root: &Node) -> Vec<Diagnost
 }
 
 /// The warnings for an agent with a `workloadRef` that need the number of its pods.
-pub fn check_with_deployment(agent: &AgentRuntime, object: &Object, about: About<'_>) -> Vec<Diagnostic> {
+pub(crate) fn check_with_deployment(agent: &AgentRuntime, object: &Object, about: About<'_>) -> Vec<Diagnostic> {
     let mut check = Check { about, found: Vec::new() };
     let has_own_steps = || object.spec()["rollout"]["steps"] != default_steps(object.spec());
     if let Some(rollout) = split_by_fixed_pods(agent).filter(|_| adopts_objects(object) && has_own_steps()) {
@@ -67,7 +67,7 @@ fn split_by_fixed_pods(agent: &AgentRuntime) -> Option<&Rollout> {
 
 /// The analysis steps after `setWeight: 0` of such an agent, with their index. Whether the
 /// candidate has a pod there depends on the template.
-pub fn analyses_at_weight_zero(agent: &Object) -> Vec<(usize, AnalysisStep)> {
+pub(crate) fn analyses_at_weight_zero(agent: &Object) -> Vec<(usize, AnalysisStep)> {
     let agent = AgentRuntime::read(agent).ok();
     let steps = agent.as_ref().and_then(split_by_fixed_pods).into_iter().flat_map(|rollout| &rollout.steps);
     let (mut found, mut is_zero) = (Vec::new(), false);

@@ -83,7 +83,7 @@ impl SourceUsage {
     }
 
     /// Counts a loaded file.
-    pub fn count(&mut self, file: &LoadedFile) {
+    pub(crate) fn count(&mut self, file: &LoadedFile) {
         self.files += 1;
         self.bytes = self.bytes.saturating_add(file.bytes);
         self.values = self.values.saturating_add(file.cost);

@@ -1,12 +1,12 @@
 //! Loads one file: splits it into documents, and validates the objects in them.
 
-pub mod file_words;
-pub mod foreign;
-pub mod limits;
-pub mod list;
-pub mod object_rules;
+pub(crate) mod file_words;
+pub(crate) mod foreign;
+pub(crate) mod limits;
+pub(crate) mod list;
+pub(crate) mod object_rules;
 pub mod skipped;
-pub mod unbuilt;
+pub(crate) mod unbuilt;
 
 use std::sync::{Arc, LazyLock};
 

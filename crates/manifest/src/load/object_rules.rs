@@ -22,13 +22,13 @@ const MAX_PROPOSED_KINDS: usize = 30;
 
 /// Which object a document describes. With any errors, it may not be applied.
 #[derive(Default)]
-pub struct Identity {
+pub(crate) struct Identity {
     /// The kind to validate as: with a typo in the kind or version, the one that was most likely
     /// meant. `None` if the document is not a Kubernetes object.
-    pub kind: Option<Kind>,
+    pub(crate) kind: Option<Kind>,
     /// `None` if the kind, namespace or name is invalid.
-    pub key: Option<ObjectKey>,
-    pub errors: Vec<Diagnostic>,
+    pub(crate) key: Option<ObjectKey>,
+    pub(crate) errors: Vec<Diagnostic>,
 }
 
 impl From<Diagnostic> for Identity {
@@ -38,7 +38,7 @@ impl From<Diagnostic> for Identity {
 }
 
 /// Finds out which object `root` describes.
-pub fn identify(root: &Node, rules: &Rules, schemas: &Schemas) -> Identity {
+pub(crate) fn identify(root: &Node, rules: &Rules, schemas: &Schemas) -> Identity {
     if !matches!(root.content, Content::Map(_)) {
         // Without the value: it may be part of a Secret.
         let message = format!("not a Kubernetes object: expected an object, got {}", root.type_name());
@@ -233,7 +233,7 @@ fn check_kind(root: &Node, kind: &Kind, rules: &Rules, schemas: &Schemas) -> Opt
     Some(error.hint(format!("use `apiVersion: {}`", known.api_version())))
 }
 
-pub fn unknown_kind(root: &Node, api_version: &str, kind: &str, hint: Option<String>) -> Diagnostic {
+pub(crate) fn unknown_kind(root: &Node, api_version: &str, kind: &str, hint: Option<String>) -> Diagnostic {
     let message = format!("no matches for kind {} in version {api_version:?}", quote(kind));
     Diagnostic { hint, ..root.diagnostic(CheckRule::InvalidField, "kind", message) }
 }
@@ -247,7 +247,7 @@ fn kustomization(root: &Node) -> Diagnostic {
 
 /// Makes the object that is applied: with a namespace, and without fields that the cluster sets.
 /// Warns of those.
-pub fn to_object(root: &Node, key: &ObjectKey, schemas: &Schemas) -> (Option<Object>, Vec<Diagnostic>) {
+pub(crate) fn to_object(root: &Node, key: &ObjectKey, schemas: &Schemas) -> (Option<Object>, Vec<Diagnostic>) {
     let Value::Object(mut fields) = root.clone().into_value() else { return (None, Vec::new()) };
     let mut warnings = Vec::new();
     let mut warn = |field: &str, removed: Option<Value>| {
@@ -278,7 +278,7 @@ pub fn to_object(root: &Node, key: &ObjectKey, schemas: &Schemas) -> (Option<Obj
 }
 
 /// Checks labels, annotations, and the place of the namespace.
-pub fn check_metadata(root: &Node) -> Vec<Diagnostic> {
+pub(crate) fn check_metadata(root: &Node) -> Vec<Diagnostic> {
     let Some(metadata) = root.get("metadata") else { return Vec::new() };
     let mut errors = Vec::new();
     if let Some(entry) = root.entry("namespace") {
@@ -304,7 +304,7 @@ pub fn check_metadata(root: &Node) -> Vec<Diagnostic> {
 }
 
 /// Checks the keys of a ConfigMap.
-pub fn check_config_map(root: &Node) -> Vec<Diagnostic> {
+pub(crate) fn check_config_map(root: &Node) -> Vec<Diagnostic> {
     let mut errors = Vec::new();
     let data: std::collections::HashSet<&str> = root.entries("data").iter().map(|entry| entry.key.as_str()).collect();
     for map in ["data", "binaryData"] {

@@ -8,7 +8,7 @@ use serin_base::object::ObjectKey;
 use crate::syntax::{CheckRule, Diagnostic, Node};
 
 /// Whether a file with this name can be the one that marks such a directory.
-pub fn has_marking_name(path: &TreePath) -> bool {
+pub(crate) fn has_marking_name(path: &TreePath) -> bool {
     matches!(name_of(path), "kustomization.yaml" | "kustomization.yml" | CHART)
 }
 
@@ -19,7 +19,7 @@ fn name_of(path: &TreePath) -> &str {
 }
 
 /// The error for a document that marks such a directory. `None`: it is another one.
-pub fn marker(path: &TreePath, root: &Node) -> Option<Diagnostic> {
+pub(crate) fn marker(path: &TreePath, root: &Node) -> Option<Diagnostic> {
     let is_manifest = name_of(path) == CHART && root.is_set("kind");
     let message = format!("no new object below this file is applied; {}", advice(path));
     let error = Diagnostic::new(root.locate("kind"), CheckRule::Unsupported, "", message);
@@ -35,7 +35,7 @@ fn advice(marker: &TreePath) -> &'static str {
 }
 
 /// Why the object `key` in `file` is not created, in a source with these `markers`. `None`: it is.
-pub fn why_unbuilt<'a>(
+pub(crate) fn why_unbuilt<'a>(
     key: &ObjectKey,
     file: &TreePath,
     markers: impl IntoIterator<Item = &'a TreePath>,

@@ -3,7 +3,7 @@
 //! The API server enforces the same schemas. Serin validates manifests first because the API server
 //! gives no line numbers and drops misspelt fields without an error.
 
-pub mod validate;
+pub(crate) mod validate;
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -19,48 +19,48 @@ use serin_base::object::{Kind, SERVER_METADATA};
 /// evaluated; `agent` and its sibling modules check the same in Rust.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub struct Schema {
+pub(crate) struct Schema {
     #[serde(rename = "type")]
-    pub kind: Option<Type>,
+    pub(crate) kind: Option<Type>,
     #[serde(rename = "x-kubernetes-int-or-string")]
-    pub is_int_or_string: bool,
-    pub properties: BTreeMap<String, Self>,
-    pub required: Vec<String>,
-    pub additional_properties: Option<Box<Self>>,
+    pub(crate) is_int_or_string: bool,
+    pub(crate) properties: BTreeMap<String, Self>,
+    pub(crate) required: Vec<String>,
+    pub(crate) additional_properties: Option<Box<Self>>,
     #[serde(rename = "x-kubernetes-preserve-unknown-fields")]
-    pub preserves_unknown: bool,
-    pub nullable: bool,
-    pub items: Option<Box<Self>>,
-    pub min_items: Option<usize>,
-    pub max_items: Option<usize>,
+    pub(crate) preserves_unknown: bool,
+    pub(crate) nullable: bool,
+    pub(crate) items: Option<Box<Self>>,
+    pub(crate) min_items: Option<usize>,
+    pub(crate) max_items: Option<usize>,
     #[serde(rename = "x-kubernetes-list-type")]
-    pub list_type: ListType,
+    pub(crate) list_type: ListType,
     #[serde(rename = "x-kubernetes-list-map-keys")]
-    pub list_map_keys: Vec<String>,
+    pub(crate) list_map_keys: Vec<String>,
     #[serde(rename = "enum")]
-    pub choices: Vec<Value>,
-    pub minimum: Option<f64>,
-    pub maximum: Option<f64>,
-    pub min_length: Option<usize>,
-    pub max_length: Option<usize>,
+    pub(crate) choices: Vec<Value>,
+    pub(crate) minimum: Option<f64>,
+    pub(crate) maximum: Option<f64>,
+    pub(crate) min_length: Option<usize>,
+    pub(crate) max_length: Option<usize>,
     #[serde(deserialize_with = "pattern")]
-    pub pattern: Option<Regex>,
-    pub format: Option<String>,
+    pub(crate) pattern: Option<Regex>,
+    pub(crate) format: Option<String>,
     // Only the schemas of packs use the fields from here on. `pack/fields.yaml` explains them.
     #[serde(rename = "is")]
-    pub forms: Vec<String>,
+    pub(crate) forms: Vec<String>,
     #[serde(rename = "open")]
-    pub allows_other_fields: bool,
-    pub required_any: Vec<String>,
-    pub min_properties: Option<usize>,
+    pub(crate) allows_other_fields: bool,
+    pub(crate) required_any: Vec<String>,
+    pub(crate) min_properties: Option<usize>,
     #[serde(rename = "must")]
-    pub pattern_in_words: Option<String>,
+    pub(crate) pattern_in_words: Option<String>,
 }
 
 /// `type` of a schema.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Type {
+pub(crate) enum Type {
     Object,
     Array,
     String,
@@ -72,7 +72,7 @@ pub enum Type {
 /// How the items of a list are identified.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum ListType {
+pub(crate) enum ListType {
     #[default]
     Atomic,
     Set,
@@ -87,14 +87,14 @@ fn pattern<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Regex>, 
 
 /// The schemas of all kinds that Serin validates. Of other kinds, only the metadata is validated.
 #[derive(Clone, Debug)]
-pub struct Schemas {
+pub(crate) struct Schemas {
     kinds: Vec<(Kind, Schema)>,
-    pub metadata: Schema,
+    pub(crate) metadata: Schema,
 }
 
 impl Schemas {
     /// The schemas of Serin's CRDs and of ConfigMaps.
-    pub fn embedded() -> Self {
+    pub(crate) fn embedded() -> Self {
         // Parsing the CRDs takes longer than most commands and tests.
         static PARSED: LazyLock<Schemas> = LazyLock::new(|| {
             let files = crds::all().into_iter().chain(crds::optional());
@@ -103,7 +103,7 @@ impl Schemas {
         PARSED.clone()
     }
 
-    pub fn from_crds<'a>(crds: impl IntoIterator<Item = &'a str>) -> Result<Self, serde_saphyr::Error> {
+    pub(crate) fn from_crds<'a>(crds: impl IntoIterator<Item = &'a str>) -> Result<Self, serde_saphyr::Error> {
         let mut kinds: Vec<(Kind, Schema)> = vec![(Kind::CONFIG_MAP, serde_saphyr::from_str(CONFIG_MAP)?)];
         for crd in crds {
             kinds.extend(crds::schemas(crd)?);
@@ -115,17 +115,17 @@ impl Schemas {
     }
 
     /// The schema of a kind, and the version that it is for. `kind` may have another version.
-    pub fn find(&self, kind: &Kind) -> Option<&(Kind, Schema)> {
+    pub(crate) fn find(&self, kind: &Kind) -> Option<&(Kind, Schema)> {
         self.kinds.iter().find(|(known, _)| known.group == kind.group && known.kind == kind.kind)
     }
 
     /// All kinds.
-    pub fn kinds(&self) -> impl Iterator<Item = &Kind> {
+    pub(crate) fn kinds(&self) -> impl Iterator<Item = &Kind> {
         self.kinds.iter().map(|(kind, _)| kind)
     }
 
     /// The names of the known kinds in an API group.
-    pub fn kinds_of<'a>(&'a self, group: &'a str) -> impl Iterator<Item = &'a str> {
+    pub(crate) fn kinds_of<'a>(&'a self, group: &'a str) -> impl Iterator<Item = &'a str> {
         self.kinds.iter().filter(move |(kind, _)| kind.group == group).map(|(kind, _)| kind.kind.as_ref())
     }
 }

@@ -12,7 +12,7 @@ use super::{ListType, Schema, Type};
 use crate::syntax::{CheckRule, Content, Diagnostic, MAX_DIAGNOSTICS, Node, Position, QUOTE_IT, path_part, quote};
 
 /// The errors in `node`, which is the field `path`. `key_at` is the position for missing fields.
-pub fn validate(node: &Node, schema: &Schema, path: &[&str], key_at: Position) -> Vec<Diagnostic> {
+pub(crate) fn validate(node: &Node, schema: &Schema, path: &[&str], key_at: Position) -> Vec<Diagnostic> {
     let mut validator = Validator::new(Format::Manifest);
     for key in path {
         validator.enter(key);
@@ -22,17 +22,17 @@ pub fn validate(node: &Node, schema: &Schema, path: &[&str], key_at: Position) -
 }
 
 /// Schemas that refer to each other by name.
-pub type NamedSchemas = BTreeMap<String, Schema>;
+pub(crate) type NamedSchemas = BTreeMap<String, Schema>;
 
 /// The errors in a JSON file that is no manifest. `schema` can refer to `named`.
-pub fn validate_json(node: &Node, schema: &Schema, named: &NamedSchemas) -> Vec<Diagnostic> {
+pub(crate) fn validate_json(node: &Node, schema: &Schema, named: &NamedSchemas) -> Vec<Diagnostic> {
     let mut validator = Validator::new(Format::Json(named));
     validator.check(node, schema, node.at);
     validator.errors
 }
 
 /// Removes fields that are null but not nullable, as the API server does.
-pub fn prune_nulls(value: &mut Value, schema: &Schema) {
+pub(crate) fn prune_nulls(value: &mut Value, schema: &Schema) {
     match value {
         Value::Object(map) => {
             map.retain(|key, value| !value.is_null() || schema.field(key).is_none_or(|schema| schema.nullable));

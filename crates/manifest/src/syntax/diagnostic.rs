@@ -12,10 +12,10 @@ use super::source_text::{Lines, Position, Snippet};
 
 /// The number of diagnostics that one check reports about one object. Bounds the memory for hostile
 /// files.
-pub const MAX_DIAGNOSTICS: usize = 200;
+pub(crate) const MAX_DIAGNOSTICS: usize = 200;
 
 /// The hint for a string that YAML reads as another type. The loader adds the string in quotes.
-pub const QUOTE_IT: &str = "write it in quotes";
+pub(crate) const QUOTE_IT: &str = "write it in quotes";
 
 /// Whether the object can be applied all the same.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -107,7 +107,7 @@ pub enum CheckRule {
 impl CheckRule {
     /// The rules up to [`Self::SkipsSteps`]. The length is part of the type, so later rules are not
     /// in it.
-    pub const ALL: [Self; 24] = [
+    pub(crate) const ALL: [Self; 24] = [
         Self::File,
         Self::Syntax,
         Self::NotAnObject,
@@ -154,7 +154,7 @@ impl CheckRule {
     }
 
     /// Whether an annotation can turn the rule off.
-    pub fn is_optional(self) -> bool {
+    pub(crate) fn is_optional(self) -> bool {
         self > Self::Suspicious
     }
 
@@ -218,7 +218,6 @@ impl CheckRule {
 /// Ordered by file and position, so that the same files always give the same report.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Diagnostic {
-    /// The file.
     pub file: TreePath,
     /// Line and column in the file.
     pub position: Position,

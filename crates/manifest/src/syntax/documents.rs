@@ -20,17 +20,17 @@ pub struct Document<'a> {
     /// The text, from the `---` line on.
     pub text: &'a str,
     /// The offset of `text` in the file, in bytes.
-    pub start: usize,
+    pub(crate) start: usize,
     /// The number of lines in the file before this document.
-    pub lines_before: u32,
+    pub(crate) lines_before: u32,
     /// The number of characters before this document on its first line. Only JSON values can share
     /// a line.
-    pub columns_before: u32,
+    pub(crate) columns_before: u32,
 }
 
 impl Document<'_> {
     /// Turns a position in the document into a position in the file.
-    pub fn position_in_file(&self, inner: Position) -> Position {
+    pub(crate) fn position_in_file(&self, inner: Position) -> Position {
         let columns = if inner.line == 1 { self.columns_before } else { 0 };
         Position { line: inner.line.saturating_add(self.lines_before), column: inner.column.saturating_add(columns) }
     }
@@ -45,7 +45,7 @@ pub fn documents<'a>(path: &TreePath, text: &'a str) -> Result<Vec<Document<'a>>
     if is_json { json_documents(text) } else { Ok(yaml_documents(text)) }
 }
 
-pub fn has_json_name(path: &TreePath) -> bool {
+pub(crate) fn has_json_name(path: &TreePath) -> bool {
     path.as_str().to_ascii_lowercase().ends_with(".json")
 }
 

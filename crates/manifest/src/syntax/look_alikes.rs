@@ -82,10 +82,10 @@ impl OddWord {
 }
 
 /// The keys and values of an object that would be ASCII without their look-alikes.
-pub struct OddWords(BTreeMap<Position, OddWord>);
+pub(crate) struct OddWords(BTreeMap<Position, OddWord>);
 
 impl OddWords {
-    pub fn of(root: &Node) -> Self {
+    pub(crate) fn of(root: &Node) -> Self {
         let mut words = Self(BTreeMap::new());
         words.walk(root, &mut Vec::new());
         words
@@ -146,7 +146,7 @@ impl OddWords {
     }
 
     /// Adds the character to each of the diagnostics that is about one of the words.
-    pub fn explain(&self, found: &mut [Diagnostic]) {
+    pub(crate) fn explain(&self, found: &mut [Diagnostic]) {
         // The other rules are about what a valid field means.
         for diagnostic in found.iter_mut().filter(|found| !found.rule.is_optional()) {
             if let Some(OddWord { character, .. }) = self.0.get(&diagnostic.position) {
@@ -160,7 +160,7 @@ impl OddWords {
 
     /// Adds diagnostics for the suspicious words that have none yet. They never make a valid object
     /// invalid.
-    pub fn report(&self, found: &mut Vec<Diagnostic>) {
+    pub(crate) fn report(&self, found: &mut Vec<Diagnostic>) {
         let is_invalid = found.iter().any(Diagnostic::is_error);
         let is_cause = |word: &OddWord| is_invalid && word.is_suspicious_key() && word.character.is_space();
         if self.0.values().any(is_cause) {
@@ -177,7 +177,7 @@ impl OddWords {
     }
 
     /// Errors for all suspicious keys, in a file whose keys are all known.
-    pub fn invalid_keys(&self) -> impl Iterator<Item = Diagnostic> {
+    pub(crate) fn invalid_keys(&self) -> impl Iterator<Item = Diagnostic> {
         let keys = self.0.iter().filter(|(_, word)| word.is_suspicious_key());
         keys.map(|(at, word)| word.diagnostic(*at, CheckRule::Syntax))
     }

@@ -2,11 +2,11 @@
 //! server.
 
 /// The maximum length of RFC 1123 labels and of label values.
-pub const MAX_LABEL: usize = 63;
+pub(crate) const MAX_LABEL: usize = 63;
 const MAX_SUBDOMAIN: usize = 253;
 
 /// Checks an RFC 1123 label, such as the name of a namespace.
-pub fn check_label(text: &str) -> Result<(), String> {
+pub(crate) fn check_label(text: &str) -> Result<(), String> {
     check_length(text, MAX_LABEL)?;
     check(
         is_label(text),
@@ -16,7 +16,7 @@ pub fn check_label(text: &str) -> Result<(), String> {
 }
 
 /// Checks an RFC 1123 subdomain, such as the name of most objects.
-pub fn check_subdomain(text: &str) -> Result<(), String> {
+pub(crate) fn check_subdomain(text: &str) -> Result<(), String> {
     check_length(text, MAX_SUBDOMAIN)?;
     check(
         text.split('.').all(is_label),

@@ -35,7 +35,7 @@ pub struct MapEntry {
     pub key_at: Position,
     /// Whether YAML reads the key as a boolean or a number (`on`, `1`), which kubectl turns into a
     /// string.
-    pub is_converted: bool,
+    pub(crate) is_converted: bool,
     pub value: Node,
 }
 
@@ -48,7 +48,7 @@ enum PathPart {
 
 impl Node {
     /// A value whose parts all have the same position.
-    pub fn of_value(value: Value, at: Position) -> Self {
+    pub(crate) fn of_value(value: Value, at: Position) -> Self {
         let entry = |(key, value)| MapEntry { key, key_at: at, is_converted: false, value: Self::of_value(value, at) };
         let content = match value {
             Value::Null => Content::Null,
@@ -62,7 +62,7 @@ impl Node {
     }
 
     /// The entry `key` of an object. Of duplicate keys the last one counts, as in kubectl.
-    pub fn entry(&self, key: &str) -> Option<&MapEntry> {
+    pub(crate) fn entry(&self, key: &str) -> Option<&MapEntry> {
         match &self.content {
             Content::Map(entries) => entries.iter().rev().find(|entry| entry.key == key),
             _ => None,
@@ -70,17 +70,17 @@ impl Node {
     }
 
     /// The value of `key`.
-    pub fn get(&self, key: &str) -> Option<&Self> {
+    pub(crate) fn get(&self, key: &str) -> Option<&Self> {
         self.entry(key).map(|entry| &entry.value)
     }
 
     /// Whether `key` has a value other than null.
-    pub fn is_set(&self, key: &str) -> bool {
+    pub(crate) fn is_set(&self, key: &str) -> bool {
         self.get(key).is_some_and(|value| !matches!(value.content, Content::Null))
     }
 
     /// The items of the list `key`; empty if it is not a list.
-    pub fn items(&self, key: &str) -> &[Self] {
+    pub(crate) fn items(&self, key: &str) -> &[Self] {
         match self.get(key).map(|node| &node.content) {
             Some(Content::List(items)) => items,
             _ => &[],
@@ -88,7 +88,7 @@ impl Node {
     }
 
     /// The entries of the object `key`; empty if it is not an object.
-    pub fn entries(&self, key: &str) -> &[MapEntry] {
+    pub(crate) fn entries(&self, key: &str) -> &[MapEntry] {
         match self.get(key).map(|node| &node.content) {
             Some(Content::Map(entries)) => entries,
             _ => &[],
@@ -96,7 +96,7 @@ impl Node {
     }
 
     /// The string `key`.
-    pub fn text(&self, key: &str) -> Option<&str> {
+    pub(crate) fn text(&self, key: &str) -> Option<&str> {
         match &self.get(key)?.content {
             Content::String(text) => Some(text),
             _ => None,
@@ -140,12 +140,12 @@ impl Node {
     }
 
     /// A diagnostic about the field `path` of this object.
-    pub fn diagnostic(&self, rule: CheckRule, path: &str, message: impl Into<String>) -> Diagnostic {
+    pub(crate) fn diagnostic(&self, rule: CheckRule, path: &str, message: impl Into<String>) -> Diagnostic {
         Diagnostic::new(self.locate(path), rule, path, message)
     }
 
     /// One diagnostic for each invalid field.
-    pub fn diagnostics(&self, InvalidFields { errors, hints }: InvalidFields) -> Vec<Diagnostic> {
+    pub(crate) fn diagnostics(&self, InvalidFields { errors, hints }: InvalidFields) -> Vec<Diagnostic> {
         let diagnostic = |FieldError { path, why }| Diagnostic {
             hint: hints.get(&path).cloned(),
             ..self.diagnostic(CheckRule::InvalidField, &path, why)
@@ -168,7 +168,7 @@ impl Node {
     }
 
     /// The type of the value, for messages: `a string`.
-    pub fn type_name(&self) -> &'static str {
+    pub(crate) fn type_name(&self) -> &'static str {
         match &self.content {
             Content::Null => "null",
             Content::Bool(_) => "a boolean",
@@ -180,7 +180,7 @@ impl Node {
     }
 
     /// The number of nodes in the tree, and the bytes of their strings.
-    pub fn size(&self) -> (usize, usize) {
+    pub(crate) fn size(&self) -> (usize, usize) {
         match &self.content {
             Content::String(text) => (1, text.len()),
             Content::List(items) => {
@@ -196,7 +196,7 @@ impl Node {
 }
 
 /// A string in quotes for a message, cut to 60 characters.
-pub fn quote(text: &str) -> String {
+pub(crate) fn quote(text: &str) -> String {
     const MAX_CHARS: usize = 60;
     match text.char_indices().nth(MAX_CHARS) {
         Some((end, _)) => format!("{:?}...", &text[..end]),
@@ -210,7 +210,7 @@ const MAX_KEY_CHARS: usize = 100;
 
 /// The part of a field path for `key`: `.key`, or `[key]` if the key has dots or other special
 /// characters.
-pub fn path_part(key: &str, is_first: bool) -> String {
+pub(crate) fn path_part(key: &str, is_first: bool) -> String {
     if let Some((end, _)) = key.char_indices().nth(MAX_KEY_CHARS) {
         return format!("[{}...]", &key[..end]);
     }
@@ -260,12 +260,12 @@ fn position(location: Location) -> Position {
 
 /// The node of a value. For an alias, the position is that of the anchored value, where people can
 /// change it.
-pub fn from_spanned(spanned: Spanned<Tree>) -> Node {
+pub(crate) fn from_spanned(spanned: Spanned<Tree>) -> Node {
     Node { at: position(spanned.defined), content: spanned.value.0 }
 }
 
 /// The content of a node, as serde reads it.
-pub struct Tree(Content);
+pub(crate) struct Tree(Content);
 
 impl<'de> Deserialize<'de> for Tree {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {

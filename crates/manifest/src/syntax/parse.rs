@@ -23,7 +23,7 @@ use serin_base::ids::TreePath;
 
 /// The number of values in one file, with all aliases expanded. A file of the default size fits, at
 /// two bytes a value.
-pub const MAX_VALUES: usize = 2_000_000;
+pub(crate) const MAX_VALUES: usize = 2_000_000;
 
 /// The number of values that aliases may expand to. Real manifests stay far below it.
 const MAX_ALIAS_VALUES: usize = 100_000;
@@ -33,7 +33,7 @@ const MAX_EXPANSION: usize = 4;
 
 /// Manifests have 10 to 15 levels. The parser is recursive and takes about 45 KB of stack for each
 /// level in a debug build, and a worker thread has 2 MiB.
-pub const MAX_DEPTH: usize = 32;
+pub(crate) const MAX_DEPTH: usize = 32;
 
 /// What may still be read from one file. All documents share it, so that many documents cannot take
 /// more than one.
@@ -52,7 +52,7 @@ impl ParseBudget {
 
     /// How long it took to come from this budget to `left`, measured in values. Copying this many
     /// bytes takes at most as long as reading a value.
-    pub fn cost_until(self, left: Self) -> usize {
+    pub(crate) fn cost_until(self, left: Self) -> usize {
         const BYTES: usize = 64;
         self.values.saturating_sub(left.values) + self.text_bytes.saturating_sub(left.text_bytes) / BYTES
     }
@@ -112,7 +112,7 @@ pub fn parse_strings(file: &str) -> Result<Node, Vec<Diagnostic>> {
 ///
 /// # Errors
 /// As [`parse_strings`].
-pub fn parse_yaml_1_2(file: &str) -> Result<Node, Vec<Diagnostic>> {
+pub(crate) fn parse_yaml_1_2(file: &str) -> Result<Node, Vec<Diagnostic>> {
     parse_file(file, |content, word| match content {
         Content::Bool(_) => ["y", "n", "yes", "no", "on", "off"].contains(&word.to_lowercase().as_str()),
         _ => word.starts_with('0') && word.bytes().all(|byte| byte.is_ascii_digit()) && word != "0",
@@ -197,7 +197,7 @@ fn walk_keys(node: &Node, path: &mut Vec<String>, found: &mut Vec<Diagnostic>) {
     }
 }
 
-pub fn duplicate_key(key: &str, at: Position, field: String, first_line: u32) -> Diagnostic {
+pub(crate) fn duplicate_key(key: &str, at: Position, field: String, first_line: u32) -> Diagnostic {
     let message = format!("duplicate key `{}`, first set on line {first_line}", path_part(key, true));
     let hint = if field == "apiVersion" { "add `---` before each new object" } else { "remove one of them" };
     Diagnostic::new(at, CheckRule::Syntax, field, message).hint(hint)
@@ -258,7 +258,7 @@ fn is_plain_word(lines: &Lines<'_>, at: Position, word: &str) -> bool {
     !before.trim().is_empty() && !previous.is_some_and(|token| token.starts_with('!'))
 }
 
-pub fn word_at<'a>(lines: &Lines<'a>, at: Position) -> &'a str {
+pub(crate) fn word_at<'a>(lines: &Lines<'a>, at: Position) -> &'a str {
     // Finding a column takes time in proportion to it, which adds up in minified files.
     const MAX_COLUMN: u32 = 2_000;
     if at.column > MAX_COLUMN {

@@ -12,7 +12,7 @@ use super::source_text::lines_of;
 const SECRETS: [&str; 3] = ["secret", "secrets", "secretlist"];
 
 /// Whether `text` has the word "secret" as a value of `kind`, on the same line or the next.
-pub fn may_contain_secret(text: &str) -> bool {
+pub(crate) fn may_contain_secret(text: &str) -> bool {
     if text.contains('\0') {
         // UTF-16 without a byte order mark.
         return may_contain_secret(&text.replace('\0', ""));
@@ -38,7 +38,7 @@ pub fn may_contain_secret(text: &str) -> bool {
 }
 
 /// Whether an object in the tree is a Secret.
-pub fn contains_secret(node: &Node) -> bool {
+pub(crate) fn contains_secret(node: &Node) -> bool {
     match &node.content {
         Content::Map(entries) => entries.iter().any(|entry| {
             let is_kind = entry.key.eq_ignore_ascii_case("kind");

@@ -34,7 +34,7 @@ pub struct Snippet {
 
 impl Snippet {
     /// The line of `source` at `position`. `None` for blank lines and lines that are too long.
-    pub fn of(source: &Lines<'_>, position: Position) -> Option<Self> {
+    pub(crate) fn of(source: &Lines<'_>, position: Position) -> Option<Self> {
         let line = source.line(position.line).filter(|line| line.len() <= MAX_LINE_BYTES)?;
         let chars: Vec<char> = line.chars().map(|c| if c.is_control() { ' ' } else { c }).collect();
         if chars.iter().all(|c| c.is_whitespace()) {
@@ -50,7 +50,7 @@ impl Snippet {
     }
 
     /// The marked word.
-    pub fn marked(&self) -> String {
+    pub(crate) fn marked(&self) -> String {
         self.text.chars().skip(self.mark).take(self.mark_len).collect()
     }
 }
@@ -75,7 +75,7 @@ fn token_len(rest: &[char]) -> usize {
 }
 
 /// The lines of a text with their line breaks. As in YAML, a carriage return alone is a line break.
-pub fn lines_of(text: &str) -> impl Iterator<Item = &str> {
+pub(crate) fn lines_of(text: &str) -> impl Iterator<Item = &str> {
     let mut rest = text;
     std::iter::from_fn(move || {
         let length = match rest.find(['\n', '\r']) {
@@ -91,7 +91,7 @@ pub fn lines_of(text: &str) -> impl Iterator<Item = &str> {
 }
 
 /// The position after the last character of `text`.
-pub fn end_of(text: &str) -> Position {
+pub(crate) fn end_of(text: &str) -> Position {
     let mut end = Position::START;
     for line in lines_of(text) {
         if line.ends_with(['\n', '\r']) {
@@ -104,15 +104,15 @@ pub fn end_of(text: &str) -> Position {
 }
 
 /// The lines of a text by number.
-pub struct Lines<'a>(Vec<&'a str>);
+pub(crate) struct Lines<'a>(Vec<&'a str>);
 
 impl<'a> Lines<'a> {
-    pub fn new(text: &'a str) -> Self {
+    pub(crate) fn new(text: &'a str) -> Self {
         Self(lines_of(text).collect())
     }
 
     /// Line `number`, from 1, without its line break.
-    pub fn line(&self, number: u32) -> Option<&'a str> {
+    pub(crate) fn line(&self, number: u32) -> Option<&'a str> {
         let index = usize::try_from(number).ok()?.checked_sub(1)?;
         let line = *self.0.get(index)?;
         let line = line.strip_suffix('\n').unwrap_or(line);

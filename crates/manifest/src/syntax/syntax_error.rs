@@ -13,7 +13,7 @@ use super::parse::{MAX_DEPTH, MAX_VALUES};
 use super::source_text::{Lines, Position, lines_of};
 
 /// The diagnostic for a document that is not valid YAML, or exceeds the budget.
-pub fn syntax_error(document: Document<'_>, error: &serde_saphyr::Error) -> Diagnostic {
+pub(crate) fn syntax_error(document: Document<'_>, error: &serde_saphyr::Error) -> Diagnostic {
     use serde_saphyr::Error as E;
     let mut error = error.without_snippet();
     while let E::AliasError { error: inner, .. } = error {

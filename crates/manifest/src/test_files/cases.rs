@@ -12,9 +12,9 @@ use serin_base::ids::TreePath;
 use serin_base::object::Object;
 use serin_base::text::without_controls;
 
-pub const NO_JUDGE: &str = "`llm-rubric` needs a judge, and so does `goal`";
+pub(crate) const NO_JUDGE: &str = "`llm-rubric` needs a judge, and so does `goal`";
 
-pub const JUDGE_HINT: &str = "add `judge: {providerRef: {name: NAME}}` with a Provider in this namespace";
+pub(crate) const JUDGE_HINT: &str = "add `judge: {providerRef: {name: NAME}}` with a Provider in this namespace";
 
 /// The cases of a metric. `config_map` is the one that it names.
 ///
@@ -80,13 +80,13 @@ fn supported(
     if errors.is_empty() { Ok(cases) } else { Err(errors) }
 }
 
-pub fn lacks_judge(query: &ConversationQuery, cases: &[TestCase]) -> bool {
+pub(crate) fn lacks_judge(query: &ConversationQuery, cases: &[TestCase]) -> bool {
     query.judge.is_none() && cases.iter().any(TestCase::needs_judge)
 }
 
 /// Reads the cases in the file `key`, and the warnings about them. Each diagnostic has the key of
 /// its file, and its position in that file.
-pub fn read_config_map(
+pub(crate) fn read_config_map(
     query: &ConversationQuery,
     config_map: &Object,
     key: &str,
@@ -123,7 +123,7 @@ fn diagnostic(root: &Node, rule: CheckRule, TestsError { path, why, hint, .. }: 
 }
 
 /// Checks the tests in a template. `path` is that of `query` in the document `root`.
-pub fn check_inline(query: &ConversationQuery, path: &str, root: &Node) -> Vec<Diagnostic> {
+pub(crate) fn check_inline(query: &ConversationQuery, path: &str, root: &Node) -> Vec<Diagnostic> {
     let TestSource::Inline(tests) = &query.tests else { return Vec::new() };
     match supported(query, read_inline(&format!("{path}.tests"), tests)) {
         Ok(cases) if lacks_judge(query, &cases) => {

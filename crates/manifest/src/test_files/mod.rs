@@ -1,11 +1,11 @@
 //! The files of test conversations in a ConfigMap: their formats, and the texts that they take from
 //! each other with `file://`.
 
-pub mod cases;
-pub mod csv_tests;
+pub(crate) mod cases;
+pub(crate) mod csv_tests;
 mod lines;
 mod messages;
-pub mod unquoted;
+pub(crate) mod unquoted;
 
 use std::collections::BTreeMap;
 use std::mem;

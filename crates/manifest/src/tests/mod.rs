@@ -24,8 +24,9 @@ use serde_json::Value;
 
 use super::load::load_against;
 use super::rules::Rules;
-use super::{Assembly, Desired, LoadedFile, Schemas};
+use super::{Assembly, Desired, LoadedFile};
 use crate::load::load_file;
+use crate::schema::Schemas;
 use serin_base::ids::TreePath;
 
 /// Small CRDs with all keywords that the validator supports.

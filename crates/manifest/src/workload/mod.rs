@@ -59,7 +59,7 @@ pub fn find_parts<'a>(agent: &Object, beside: &DeploymentLinks<'a>) -> Result<Ve
 }
 
 /// The Service that users call, among the `services` that select the pods of `agent`.
-pub fn choose_service<'a>(agent: &Object, services: &[&'a Object]) -> Result<&'a Object, WorkloadError> {
+pub(crate) fn choose_service<'a>(agent: &Object, services: &[&'a Object]) -> Result<&'a Object, WorkloadError> {
     let (name, named) = (agent.name(), agent.text("/spec/workloadRef/service"));
     match (services.iter().find(|it| it.name() == named.unwrap_or(name)), named, services) {
         (Some(service), ..) | (None, None, [service]) => Ok(*service),

@@ -10,7 +10,7 @@ use serin_api::analysis::provider_text::parse_url;
 
 /// Where a command reaches an agent.
 pub struct AgentAddress {
-    pub server: AgentServer,
+    pub(crate) server: AgentServer,
     /// Whether the URL has `ws` or `wss`.
     is_socket: bool,
 }

@@ -7,7 +7,7 @@ pub(super) const NEITHER_ANSWERS: &str = "neither version answers";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CaseError {
-    pub why: String,
+    pub(crate) why: String,
     pub(super) cause: CaseErrorCause,
 }
 

@@ -52,7 +52,7 @@ pub trait Respondent: Send + Sync {
 
 /// How to talk to an agent.
 #[derive(Clone)]
-pub struct EndpointSettings {
+pub(crate) struct EndpointSettings {
     pub(super) protocol: ChatProtocol,
     /// `model` in OpenAI-compatible requests.
     model: String,
@@ -68,7 +68,7 @@ pub struct EndpointSettings {
 }
 
 impl EndpointSettings {
-    pub fn new(query: &ConversationQuery, protocol: ChatProtocol, agent: &str, login: Arc<AgentLogin>) -> Self {
+    pub(crate) fn new(query: &ConversationQuery, protocol: ChatProtocol, agent: &str, login: Arc<AgentLogin>) -> Self {
         let model = query.model.as_deref().unwrap_or(agent).to_owned();
         let needs_tokens = query.pairwise.as_ref().is_some_and(|pairwise| pairwise.max_token_ratio.is_some());
         Self {
@@ -84,7 +84,7 @@ impl EndpointSettings {
     }
 
     /// The same settings, with the prices of the agent's model.
-    pub fn with_pricing(self, pricing: Option<Pricing>) -> Self {
+    pub(crate) fn with_pricing(self, pricing: Option<Pricing>) -> Self {
         Self { pricing, ..self }
     }
 }
@@ -138,7 +138,7 @@ impl AgentServer {
     }
 
     /// The same server, for another login.
-    pub fn logged_out(&self) -> Self {
+    pub(crate) fn logged_out(&self) -> Self {
         Self { hosts: Arc::clone(&self.hosts), ..Self::new(self.url.clone(), self.forwarded.clone()) }
     }
 }
@@ -185,7 +185,7 @@ impl AgentEndpoint {
     }
 
     /// The agent at a URL with `http` or `https`.
-    pub fn at(server: AgentServer, settings: EndpointSettings) -> Result<Self, String> {
+    pub(crate) fn at(server: AgentServer, settings: EndpointSettings) -> Result<Self, String> {
         let tls = if server.url.scheme() == "http" { tls::config_without_authorities()? } else { tls::config(None)? };
         Self::new(vec![server], || builder(tls.clone()), settings)
     }

@@ -65,7 +65,7 @@ pub struct JudgedPair {
     pub(super) length: Option<VersionSizes>,
     pub(super) tokens: Option<VersionSizes>,
     /// Where the answers differ, and the beginning of the reason.
-    pub quoted: QuotedAnswers,
+    pub(crate) quoted: QuotedAnswers,
     whole_reason: String,
 }
 

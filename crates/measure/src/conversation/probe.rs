@@ -31,28 +31,28 @@ const MAX_PATHS: usize = 8;
 const PROBE_ID: &str = "init";
 
 /// A response that can be read more than once.
-pub struct RawResponse {
-    pub status: StatusCode,
+pub(crate) struct RawResponse {
+    pub(crate) status: StatusCode,
     headers: HeaderMap,
     body: Vec<u8>,
 }
 
-pub struct ProbeResult {
-    pub answer: Result<String, String>,
+pub(crate) struct ProbeResult {
+    pub(crate) answer: Result<String, String>,
     /// The last response, but never that to a login.
-    pub response: Option<RawResponse>,
+    pub(crate) response: Option<RawResponse>,
 }
 
 /// Where a response has its answer.
-pub struct LocatedAnswer {
+pub(crate) struct LocatedAnswer {
     /// `None`: it needs no `answerPath`.
-    pub path: Option<String>,
-    pub text: String,
+    pub(crate) path: Option<String>,
+    pub(crate) text: String,
 }
 
 impl AgentEndpoint {
     /// Sends one message. The caller must mask the result.
-    pub async fn probe(&self, message: &str) -> ProbeResult {
+    pub(crate) async fn probe(&self, message: &str) -> ProbeResult {
         let recording = Mutex::new(None);
         let talk = async {
             let mut line = Line::new(self, PROBE_ID, RequestCounts::default())?;
@@ -75,7 +75,7 @@ impl AgentEndpoint {
     }
 
     /// Sends only the login request. The response has credentials, so it must not be shown.
-    pub async fn probe_login(&self) -> Option<RawResponse> {
+    pub(crate) async fn probe_login(&self) -> Option<RawResponse> {
         let line = Line::new(self, PROBE_ID, RequestCounts::default()).ok()?;
         let submit = async { RawResponse::read(self.settings.login.submit(&line, LoginNeed::Required).await?).await };
         timeout(self.settings.timeout, submit).await.ok()?.ok()
@@ -83,7 +83,7 @@ impl AgentEndpoint {
 }
 
 impl RawResponse {
-    pub const TOO_LARGE: &str = "the response is larger than 32 MiB";
+    pub(crate) const TOO_LARGE: &str = "the response is larger than 32 MiB";
 
     pub(super) async fn read(mut response: Response) -> Result<Self, String> {
         let mut body = Vec::new();
@@ -106,28 +106,28 @@ impl RawResponse {
         response.into()
     }
 
-    pub fn text(&self) -> String {
+    pub(crate) fn text(&self) -> String {
         String::from_utf8_lossy(&self.body).into_owned()
     }
 
     /// Express sends each string as `text/html`, so the content type is not enough.
-    pub fn is_web_page(&self) -> bool {
+    pub(crate) fn is_web_page(&self) -> bool {
         let is_html = self.headers.get(CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(b"text/html"));
         let text = self.text().to_lowercase();
         is_html && ["<!doctype", "<html", "<form"].iter().any(|tag| text.contains(tag))
     }
 
     /// The media type, if the body is a stream of events.
-    pub fn stream_type(&self) -> Option<&str> {
+    pub(crate) fn stream_type(&self) -> Option<&str> {
         self.headers.get(CONTENT_TYPE)?.to_str().ok()?.split(';').next().filter(|kind| names_stream(kind))
     }
 
-    pub fn sets_cookie(&self) -> bool {
+    pub(crate) fn sets_cookie(&self) -> bool {
         self.headers.contains_key(SET_COOKIE)
     }
 
     /// The JSON of the body or of its last event. Null if there is none.
-    pub async fn document(&self) -> Value {
+    pub(crate) async fn document(&self) -> Value {
         match AgentResponse::read(self.replay()).await {
             Ok(response) => response.last_document().await.unwrap_or_default(),
             // It is an error, or larger than an answer may be.
@@ -136,7 +136,7 @@ impl RawResponse {
     }
 
     /// The JSON of the body, or of each event up to the first error.
-    pub async fn documents(&self) -> Vec<Value> {
+    pub(crate) async fn documents(&self) -> Vec<Value> {
         let Ok(AgentResponse::Events(mut events)) = AgentResponse::read(self.replay()).await else {
             return vec![self.document().await];
         };
@@ -148,7 +148,7 @@ impl RawResponse {
     }
 
     /// Finds the answer to `message`, for an `api` without `answerPath`.
-    pub async fn locate_answer(&self, api: &HttpApi, message: &str) -> Result<LocatedAnswer, String> {
+    pub(crate) async fn locate_answer(&self, api: &HttpApi, message: &str) -> Result<LocatedAnswer, String> {
         let unknown = "no known field has the answer";
         let mut events = match AgentResponse::read(self.replay()).await? {
             AgentResponse::Events(events) => events,

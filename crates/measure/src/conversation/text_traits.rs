@@ -118,7 +118,7 @@ pub struct TextDigest {
     hash: String,
     /// Whether the text is as short as `yes`. That can be the right answer to several messages, so
     /// it counts as canned only if a version gives it to most of them.
-    pub is_short: bool,
+    pub(crate) is_short: bool,
 }
 
 impl TextDigest {
@@ -136,7 +136,7 @@ impl TextDigest {
     }
 }
 
-pub fn ends_within_sentence(answers: &[Answer]) -> bool {
+pub(crate) fn ends_within_sentence(answers: &[Answer]) -> bool {
     last_text(answers).is_some_and(|text| text.trim_end().ends_with(|last: char| last.is_alphanumeric() || last == ','))
 }
 

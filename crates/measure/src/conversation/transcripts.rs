@@ -45,7 +45,7 @@ impl CaseAttempt {
 
 /// The cases in which a version has missed, by their numbers.
 #[derive(Default)]
-pub struct MissedCases(Mutex<BTreeMap<usize, CaseTranscript>>);
+pub(crate) struct MissedCases(Mutex<BTreeMap<usize, CaseTranscript>>);
 
 impl MissedCases {
     /// Adds a try of a case. `tells_more`: it replaces an earlier one.

@@ -54,7 +54,8 @@ impl DashboardRank {
 
 impl Overview {
     /// The overview of all agents.
-    pub fn of_agents<'a>(statuses: impl IntoIterator<Item = &'a AgentStatus>) -> Self {
+    #[cfg(test)]
+    pub(crate) fn of_agents<'a>(statuses: impl IntoIterator<Item = &'a AgentStatus>) -> Self {
         let mut all: Vec<&AgentStatus> = statuses.into_iter().collect();
         all.sort_by_key(|status| &status.agent);
         Self::of_sorted(all, |status| DashboardRank::of(status), AgentStatus::clone)

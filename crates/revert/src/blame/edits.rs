@@ -43,7 +43,7 @@ impl PathCommit {
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct DocumentName {
     pub kind: String,
-    pub namespace: String,
+    pub(crate) namespace: String,
     pub name: String,
     /// How many earlier documents have the same names.
     repetition: usize,
@@ -69,7 +69,7 @@ pub struct EditPlace {
 #[derive(Clone, PartialEq)]
 pub struct CommitEdit {
     pub place: EditPlace,
-    pub old: Value,
+    pub(crate) old: Value,
     pub new: Value,
 }
 

@@ -191,7 +191,7 @@ impl BlamedCause {
 }
 
 impl Rivals {
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.commits.is_empty() && self.files.is_empty() && self.foreign.is_empty() && !self.is_unread
     }
 

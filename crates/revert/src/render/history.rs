@@ -31,7 +31,7 @@ pub struct BuiltCommits {
 }
 
 /// A build, and the commit since which it has had its inputs.
-pub struct BuiltVersion {
+pub(crate) struct BuiltVersion {
     pub(super) build: Arc<Build>,
     pub(super) change: LastChange,
 }
@@ -67,12 +67,12 @@ impl BuiltCommits {
 
     /// Takes over the builds of another source. Does not take its map of commits, where a commit
     /// may stand for another working tree.
-    pub fn reuse(&self, others: &Self) {
+    pub(crate) fn reuse(&self, others: &Self) {
         *self.builder.lock() = others.builder();
     }
 
     /// The build of a commit, which may have failed.
-    pub async fn at(&self, commit: &CommitSha) -> Result<Arc<Build>, RepositoryError> {
+    pub(crate) async fn at(&self, commit: &CommitSha) -> Result<Arc<Build>, RepositoryError> {
         if let Some(known) = self.known.lock().get(commit).and_then(Weak::upgrade) {
             return Ok(known);
         }
@@ -88,17 +88,17 @@ impl BuiltCommits {
     }
 
     /// The error for a program that cannot run.
-    pub fn error(&self, why: String) -> RepositoryError {
+    pub(crate) fn error(&self, why: String) -> RepositoryError {
         RepositoryError::Build { address: self.repository.address(), why }
     }
 
     /// The contents of a built file.
-    pub fn read(&self, id: &BlobId) -> Result<Arc<[u8]>, RepositoryError> {
+    pub(crate) fn read(&self, id: &BlobId) -> Result<Arc<[u8]>, RepositoryError> {
         self.builder().text(id).ok_or_else(|| self.error("an earlier build is no longer known".to_owned()))
     }
 
     /// A built file of a commit. `None`: there is none.
-    pub async fn file_at(&self, commit: &CommitSha, path: &TreePath) -> Result<Option<BlobId>, RepositoryError> {
+    pub(crate) async fn file_at(&self, commit: &CommitSha, path: &TreePath) -> Result<Option<BlobId>, RepositoryError> {
         match self.at(commit).await {
             Ok(build) => Ok(build.files.get(path).map(|file| file.id.clone())),
             // The commit does not have the directory yet.
@@ -108,7 +108,7 @@ impl BuiltCommits {
     }
 
     /// As [`Repository::last_change_since`], for a built file.
-    pub async fn last_change(
+    pub(crate) async fn last_change(
         &self,
         commit: &CommitSha,
         path: &TreePath,
@@ -125,7 +125,11 @@ impl BuiltCommits {
     }
 
     /// The versions of a built file, newest first, as far as the limits allow.
-    pub async fn versions(&self, commit: &CommitSha, path: &TreePath) -> Result<Vec<FileVersion>, RepositoryError> {
+    pub(crate) async fn versions(
+        &self,
+        commit: &CommitSha,
+        path: &TreePath,
+    ) -> Result<Vec<FileVersion>, RepositoryError> {
         let (mut search, mut versions) = (self.search_all(commit).await?, Vec::<FileVersion>::new());
         while let Some(BuiltVersion { build, change }) = self.next(&mut search).await? {
             match (build.files.get(path), versions.last_mut()) {

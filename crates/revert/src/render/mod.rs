@@ -42,6 +42,7 @@ pub use kustomize::kustomization::FILE_NAMES as KUSTOMIZATION_FILES;
 pub use kustomize::no_effect::StaleReference;
 pub use output::values as yaml_values;
 pub use overlay::{Overlay, WriteFailure};
-pub use revert::{FileRevert, RevertedTexts, StableVersions};
+pub use revert::StableVersions;
+pub(crate) use revert::{FileRevert, RevertedTexts};
 pub use tree::ManifestTree;
 pub use write::BuiltEdit;

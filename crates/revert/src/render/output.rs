@@ -62,7 +62,7 @@ impl Build {
     }
 
     /// The built files, as those of `commit`.
-    pub fn snapshot(&self, commit: &CommitSha) -> Snapshot {
+    pub(crate) fn snapshot(&self, commit: &CommitSha) -> Snapshot {
         let files = self.files.iter().map(|(path, file)| (path.clone(), file.id.clone())).collect();
         Snapshot { commit: commit.clone(), files, skipped: BTreeMap::new() }
     }

@@ -43,11 +43,11 @@ pub type Labels = BTreeMap<String, String>;
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct EnvoyConfig {
     /// Clusters by name.
-    pub clusters: BTreeMap<String, Value>,
+    pub(crate) clusters: BTreeMap<String, Value>,
     /// The pods of each cluster.
-    pub endpoints: BTreeMap<String, Vec<SocketAddr>>,
+    pub(crate) endpoints: BTreeMap<String, Vec<SocketAddr>>,
     /// The virtual hosts by domain.
-    pub hosts: BTreeMap<String, Vec<Value>>,
+    pub(crate) hosts: BTreeMap<String, Vec<Value>>,
 }
 
 /// The pods of each cluster, and the weights.

@@ -16,6 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 
 use super::*;
+use crate::inputs::Workspace;
 use serin_api::names;
 use serin_base::ids::{AgentKey, Digest};
 use serin_base::object::Object;

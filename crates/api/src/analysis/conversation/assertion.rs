@@ -182,12 +182,12 @@ impl Assertion {
     }
 
     /// Whether it is about the calls of tools.
-    pub fn is_about_tools(&self) -> bool {
+    pub(crate) fn is_about_tools(&self) -> bool {
         matches!(self.expectation, Expectation::Tools(..))
     }
 
     /// Whether it needs the counts and the prices of tokens.
-    pub fn is_about_cost(&self) -> bool {
+    pub(crate) fn is_about_cost(&self) -> bool {
         matches!(self.expectation, Expectation::Cost(_))
     }
 
@@ -284,7 +284,7 @@ impl Assertion {
     }
 
     /// The assertion, and what a person needs to know of an answer that has failed it.
-    pub fn failure(&self, answer: &Answer) -> String {
+    pub(crate) fn failure(&self, answer: &Answer) -> String {
         let names = Vec::from_iter(answer.tool_calls.iter().map(|call| call.name.as_str()));
         match self.expectation {
             Expectation::Tools(..) if names.is_empty() => format!("{self}, but no tool was called"),

@@ -61,12 +61,12 @@ impl SpecReader {
 impl ChatProtocol {
     /// Whether a response has the tools that the agent has run. Those in a chat completion or in a
     /// frame of Omnia are tools of the caller.
-    pub fn shows_tool_calls(&self) -> bool {
+    pub(crate) fn shows_tool_calls(&self) -> bool {
         matches!(self, Self::Http(api) if api.tool_calls_path.is_some())
     }
 
     /// Whether a case can add fields to the body of its requests.
-    pub fn has_own_body(&self) -> bool {
+    pub(crate) fn has_own_body(&self) -> bool {
         match self {
             Self::OpenAi | Self::OpenAiStream => true,
             Self::Http(api) => api.turn.has_fields(),
@@ -75,7 +75,7 @@ impl ChatProtocol {
     }
 
     /// Whether a request has the earlier turns. With other protocols, the server remembers them.
-    pub fn carries_history(&self) -> bool {
+    pub(crate) fn carries_history(&self) -> bool {
         match self {
             Self::OpenAi | Self::OpenAiStream => true,
             Self::Http(api) => api.turn.uses(HISTORY),
@@ -93,7 +93,7 @@ impl ChatProtocol {
     }
 
     /// Whether an answer can fail although its HTTP status is a success.
-    pub fn hides_failures(&self) -> bool {
+    pub(crate) fn hides_failures(&self) -> bool {
         match self {
             Self::WebSocket | Self::OpenAiStream | Self::A2a { .. } => true,
             Self::Rest | Self::OpenAi => false,

@@ -31,10 +31,10 @@ pub struct RecordedTurn {
 }
 
 /// The cases for a protocol that cannot carry a history.
-pub struct FirstMessages {
-    pub cases: Vec<TestCase>,
+pub(crate) struct FirstMessages {
+    pub(crate) cases: Vec<TestCase>,
     /// Tells a person how they differ from the file.
-    pub note: String,
+    pub(crate) note: String,
 }
 
 impl FirstMessages {
@@ -42,7 +42,7 @@ impl FirstMessages {
     ///
     /// # Errors
     /// If that would drop a check, or leave no case.
-    pub fn of(cases: &[TestCase], protocol: &ChatProtocol) -> Result<Option<Self>, TestsError> {
+    pub(crate) fn of(cases: &[TestCase], protocol: &ChatProtocol) -> Result<Option<Self>, TestsError> {
         let Some(affected) = cases.iter().find(|case| !case.history().is_empty()) else { return Ok(None) };
         if protocol.carries_history() {
             return Ok(None);

@@ -20,7 +20,6 @@ pub enum MetricQuery {
     Prometheus {
         /// The address of the server.
         address: String,
-        /// The query.
         query: String,
     },
     /// A number in the response of an HTTP endpoint.
@@ -97,7 +96,7 @@ impl MetricQuery {
     }
 
     /// The arguments that only [`Self::at`] replaces.
-    pub fn time_arguments(&self) -> &'static [&'static str] {
+    pub(crate) fn time_arguments(&self) -> &'static [&'static str] {
         if matches!(self, Self::Web(_)) { &TIME_ARGUMENTS } else { &[] }
     }
 

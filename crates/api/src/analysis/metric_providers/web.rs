@@ -31,7 +31,6 @@ pub const TIME_ARGUMENTS: [&str; 4] = ["since", "now", "sinceMs", "nowMs"];
 /// `provider.web`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WebQuery {
-    /// The URL.
     pub url: String,
     /// The request method.
     pub method: WebMethod,

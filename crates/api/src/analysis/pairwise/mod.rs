@@ -53,7 +53,7 @@ impl PairTally {
     }
 
     /// The chance that an equal candidate wins no more of the decided cases than this one.
-    pub fn chance_if_equal(self) -> f64 {
+    pub(crate) fn chance_if_equal(self) -> f64 {
         binomial(self.losses + self.wins, 0.5).take(self.wins as usize + 1).sum()
     }
 

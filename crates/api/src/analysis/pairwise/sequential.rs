@@ -57,7 +57,7 @@ impl SequentialTest {
     }
 
     /// How many losses in a row fail a candidate.
-    pub fn min_losses(self) -> u32 {
+    pub(crate) fn min_losses(self) -> u32 {
         let mut tally = PairTally::default();
         while self.standing(tally) != Standing::Failed {
             tally.losses += 1;

@@ -58,7 +58,7 @@ impl Samples {
     }
 
     /// Whether the true mean is below `threshold`, with at most `risk` of an error.
-    pub fn show_below(&self, threshold: f64, risk: f64) -> bool {
+    pub(crate) fn show_below(&self, threshold: f64, risk: f64) -> bool {
         self.mirrored().show_above(1.0 - threshold, risk)
     }
 

@@ -14,7 +14,7 @@ const DEFAULT_MARGIN: f64 = 0.1;
 
 /// The share of the risk with which pairs may fail an equal candidate. With all of it, almost 2 %
 /// of them would be rolled back. Live samples stay below 1 % by themselves.
-pub const RISK_OF_FAILING_PAIRS: f64 = 0.2;
+pub(crate) const RISK_OF_FAILING_PAIRS: f64 = 0.2;
 
 /// The arguments with which a query selects a version, with their values for the candidate and for
 /// stable. They are those of the pods' label `track`, of `OMNIA_VARIANT`, and of the pods' names.
@@ -31,9 +31,9 @@ pub const STABLE_SUFFIX: &str = " (stable)";
 /// `compareWithStable`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StableComparison {
-    pub margin: MetricValue,
+    pub(crate) margin: MetricValue,
     /// What measures the live traffic of stable. `None`: each drawn case goes to both versions.
-    pub live_query: Option<MetricQuery>,
+    pub(crate) live_query: Option<MetricQuery>,
 }
 
 /// The samples of both versions.
@@ -151,7 +151,7 @@ impl VerdictRule {
     }
 
     /// What the candidate has to meet, for people: `condition`, or the margin to stable.
-    pub fn requirement(&self, condition: &SuccessCondition) -> SuccessCondition {
+    pub(crate) fn requirement(&self, condition: &SuccessCondition) -> SuccessCondition {
         let Some(StableComparison { margin, .. }) = &self.comparison else { return condition.clone() };
         let (operator, sign) = if self.is_lower_limit { (">=", '-') } else { ("<=", '+') };
         condition.written_as(format!("result[0] {operator} stable {sign} {margin}"))

@@ -78,7 +78,6 @@ impl OnUndecided {
 pub struct Evidence {
     /// The number of samples.
     pub samples: u64,
-    /// Their mean.
     pub mean: MetricValue,
     /// What follows from them.
     pub standing: Standing,

@@ -37,7 +37,6 @@ pub struct GatewaySpec {
     pub routing: GatewayRouting,
     /// `parentRefs` of a route that Serin creates.
     pub parents: Vec<Value>,
-    /// Its `hostnames`.
     pub hostnames: Vec<Value>,
 }
 

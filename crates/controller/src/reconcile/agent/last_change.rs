@@ -19,7 +19,13 @@ use serin_manifest::decision::by_hand::ManualOutcome;
 impl Controller {
     /// The commit that has last changed the spec of the agent `live`. Its manifest was applied from
     /// the commit `tip`. `has_news`: its status may differ from the one on the status branch.
-    pub async fn last_change(&self, source: &Source, live: &Object, tip: &CommitSha, has_news: bool) -> CommitSha {
+    pub(crate) async fn last_change(
+        &self,
+        source: &Source,
+        live: &Object,
+        tip: &CommitSha,
+        has_news: bool,
+    ) -> CommitSha {
         let agent = live.agent_key();
         match self.status.cache.last_spec(live) {
             Some((true, Some(commit))) => commit,

@@ -33,7 +33,7 @@ use serin_measurement::request::{MeasuredDetails, Measurement, MeasurementReques
 const MAX_OF_NAMESPACE: usize = 64;
 
 /// The last measurement of each metric, and those in progress.
-pub struct Measurements {
+pub(crate) struct Measurements {
     source: Arc<dyn MetricSource>,
     cluster: Arc<dyn ClusterReader>,
     clock: Arc<dyn Clock>,
@@ -67,7 +67,7 @@ struct Job {
 }
 
 impl Measurements {
-    pub fn new(
+    pub(crate) fn new(
         source: Arc<dyn MetricSource>,
         cluster: Arc<dyn ClusterReader>,
         clock: Arc<dyn Clock>,
@@ -95,7 +95,7 @@ impl Measurements {
 
     /// Starts the requested measurements, except for those that are in progress or have a result
     /// that the engine has not seen yet.
-    pub fn request(&self, agent: &AgentKey, requests: Vec<MeasurementRequest>) {
+    pub(crate) fn request(&self, agent: &AgentKey, requests: Vec<MeasurementRequest>) {
         if requests.is_empty() {
             return;
         }
@@ -133,17 +133,17 @@ impl Measurements {
     }
 
     /// Forgets an agent without a rollout.
-    pub fn forget(&self, agent: &AgentKey) {
+    pub(crate) fn forget(&self, agent: &AgentKey) {
         self.agents.lock().remove(agent);
     }
 
-    pub fn clear(&self) {
+    pub(crate) fn clear(&self) {
         self.agents.lock().clear();
     }
 
     /// Takes the requested measurements while the stream is polled. Returns each agent that has a
     /// new result.
-    pub fn run(self: &Arc<Self>) -> BoxStream<'static, AgentKey> {
+    pub(crate) fn run(self: &Arc<Self>) -> BoxStream<'static, AgentKey> {
         let Some(requested) = self.requested.lock().take() else { return stream::empty().boxed() };
         let measurements = Arc::clone(self);
         let measure = move |Job { agent, request, requested_at, finished, unwanted }| {

@@ -19,20 +19,20 @@ use serin_io::clock::Clock;
 use serin_measure::source::MetricSource;
 
 /// The state of [`Task::Agent`](crate::reconcile::Task::Agent).
-pub struct AgentMemory {
-    pub measurements: Arc<Measurements>,
-    pub upcoming: UpcomingMeasurements,
-    pub own_writes: OwnWrites,
-    pub followed: FollowMemory,
-    pub neighbours: IndexCache<NeighbourIndex>,
-    pub workloads: IndexCache<WorkloadIndex>,
+pub(crate) struct AgentMemory {
+    pub(crate) measurements: Arc<Measurements>,
+    pub(crate) upcoming: UpcomingMeasurements,
+    pub(crate) own_writes: OwnWrites,
+    pub(crate) followed: FollowMemory,
+    pub(crate) neighbours: IndexCache<NeighbourIndex>,
+    pub(crate) workloads: IndexCache<WorkloadIndex>,
     pub(super) credential_digests: CredentialDigests,
     pub(super) refused_writes: RefusedWrites,
     pub(super) signing_keys: SigningKeys,
 }
 
 impl AgentMemory {
-    pub fn new(
+    pub(crate) fn new(
         metric_source: Arc<dyn MetricSource>,
         cluster: Arc<dyn ClusterReader>,
         clock: Arc<dyn Clock>,
@@ -59,7 +59,7 @@ impl AgentMemory {
     }
 
     /// Forgets everything that another leader may have changed.
-    pub fn start_over(&self) {
+    pub(crate) fn start_over(&self) {
         self.measurements.clear();
         self.upcoming.clear();
         self.refused_writes.clear();

@@ -229,7 +229,10 @@ async fn missing_eval_worker(
 pub const WORKSPACE_NAMESPACE: &str = "/spec/namespace/name";
 
 /// The Workspace that owns a namespace. `None` also if Serin may not read Workspaces.
-pub async fn workspace_of(cluster: &dyn ClusterReader, namespace: &str) -> Result<Option<Arc<Object>>, ClusterError> {
+pub(crate) async fn workspace_of(
+    cluster: &dyn ClusterReader,
+    namespace: &str,
+) -> Result<Option<Arc<Object>>, ClusterError> {
     let owners = list_if_readable(cluster, &Kind::WORKSPACE, "", (WORKSPACE_NAMESPACE, namespace)).await?;
     // The oldest Workspace counts, so that nobody gets tokens for its sessions by adding another.
     let age = |workspace: &Arc<Object>| workspace.text("/metadata/creationTimestamp").map(str::to_owned);
@@ -237,23 +240,23 @@ pub async fn workspace_of(cluster: &dyn ClusterReader, namespace: &str) -> Resul
 }
 
 /// The objects that an agent refers to.
-pub struct ReferencedObjects {
+pub(crate) struct ReferencedObjects {
     /// All versions of its packs, sorted by name.
-    pub packs: Vec<Arc<Object>>,
+    pub(crate) packs: Vec<Arc<Object>>,
     /// `None` if the CRD is not installed.
-    pub providers: Option<Vec<Arc<Object>>>,
+    pub(crate) providers: Option<Vec<Arc<Object>>>,
     /// `None` if the CRD is not installed.
-    pub tool_registries: Option<Vec<Arc<Object>>>,
+    pub(crate) tool_registries: Option<Vec<Arc<Object>>>,
     /// `None` if the CRD is not installed.
-    pub analyses: Option<Vec<Arc<Object>>>,
+    pub(crate) analyses: Option<Vec<Arc<Object>>>,
     /// The agents that it calls.
-    pub peers: Vec<Arc<Object>>,
+    pub(crate) peers: Vec<Arc<Object>>,
     /// Routes of the user, and the objects that belong to them.
-    pub routes: Vec<Arc<Object>>,
+    pub(crate) routes: Vec<Arc<Object>>,
 }
 
 /// Reads the objects that an agent in `namespace` refers to.
-pub async fn referenced_objects(
+pub(crate) async fn referenced_objects(
     cluster: &dyn ClusterReader,
     references: &AgentReferences,
     namespace: &str,
@@ -307,7 +310,7 @@ async fn readable_providers(
 }
 
 /// Reads the objects that Serin creates for the agent `live`, and others that have their names.
-pub async fn own_objects(cluster: &dyn ClusterReader, live: &Object) -> Result<Vec<Arc<Object>>, ClusterError> {
+pub(crate) async fn own_objects(cluster: &dyn ClusterReader, live: &Object) -> Result<Vec<Arc<Object>>, ClusterError> {
     let agent = live.agent_key();
     // Another agent can have the name of this agent's candidate.
     let namesake = ObjectKey::agent(&AgentKey::new(&agent.namespace, names::candidate_deployment(&agent.name)));

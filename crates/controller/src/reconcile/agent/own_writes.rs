@@ -15,10 +15,10 @@ use serin_engine::Write;
 
 /// The writes that no watch has reported yet.
 #[derive(Default)]
-pub struct OwnWrites(Mutex<BTreeMap<ObjectKey, ExpectedChange>>);
+pub(crate) struct OwnWrites(Mutex<BTreeMap<ObjectKey, ExpectedChange>>);
 
 /// A write of a status.
-pub struct ExpectedChange {
+pub(crate) struct ExpectedChange {
     /// The object as the pass has read it.
     before: Arc<Object>,
     status: Value,
@@ -40,7 +40,7 @@ impl OwnWrites {
     }
 
     /// Removes and returns what the next change of an object should be.
-    pub fn take(&self, key: &ObjectKey) -> Option<ExpectedChange> {
+    pub(crate) fn take(&self, key: &ObjectKey) -> Option<ExpectedChange> {
         self.0.lock().remove(key)
     }
 
@@ -55,7 +55,7 @@ impl OwnWrites {
 impl ExpectedChange {
     /// Whether this write is all that has happened to `live`. One event can stand for several
     /// changes.
-    pub fn explains(&self, live: &Object) -> bool {
+    pub(crate) fn explains(&self, live: &Object) -> bool {
         live.at("/status") == Some(&self.status)
             && live.spec() == self.before.spec()
             && metadata(live).eq(metadata(&self.before))

@@ -16,7 +16,7 @@ use serin_engine::input::world::World;
 use serin_engine::rules::pods;
 
 /// The field of a pod with the name of its agent.
-pub const AGENT_OF_POD: &str = "/metadata/labels/app.kubernetes.io~1instance";
+pub(crate) const AGENT_OF_POD: &str = "/metadata/labels/app.kubernetes.io~1instance";
 
 /// How often the pods are listed while their watch does not work.
 const POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(10);

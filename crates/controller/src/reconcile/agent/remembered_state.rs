@@ -26,7 +26,11 @@ impl Controller {
     }
 
     /// The state that the status branch has for an agent.
-    pub async fn remembered_state(&self, agent: &AgentKey, source: &Arc<Source>) -> Result<RolloutState, PassError> {
+    pub(crate) async fn remembered_state(
+        &self,
+        agent: &AgentKey,
+        source: &Arc<Source>,
+    ) -> Result<RolloutState, PassError> {
         // Each source has a mirror of its own, and only that of the writer has the branch.
         let writer = self.sources.get(self.status.branches.writer_of(&source.options.name)).unwrap_or(source);
         let status = match self.status_commit(writer, agent).await? {

@@ -14,7 +14,7 @@ use serin_measurement::request::{MeasurementRequest, UpcomingMeasurement};
 
 /// The measurements that are not due yet.
 #[derive(Default)]
-pub struct UpcomingMeasurements(Mutex<Tables>);
+pub(crate) struct UpcomingMeasurements(Mutex<Tables>);
 
 #[derive(Default)]
 struct Tables {
@@ -32,7 +32,7 @@ impl UpcomingMeasurements {
     }
 
     /// Removes the measurements of an agent. Returns when the first was due.
-    pub fn remove(&self, agent: &AgentKey) -> Option<Timestamp> {
+    pub(crate) fn remove(&self, agent: &AgentKey) -> Option<Timestamp> {
         self.0.lock().by_agent.remove(agent)?.iter().map(|it| it.due).min()
     }
 
@@ -40,12 +40,12 @@ impl UpcomingMeasurements {
         *self.0.lock() = Tables::default();
     }
 
-    pub fn next_due(&self) -> Option<Timestamp> {
+    pub(crate) fn next_due(&self) -> Option<Timestamp> {
         self.0.lock().timers.next_due()
     }
 
     /// Removes and returns the due measurements of one agent.
-    pub fn take_due(&self, clock: &dyn Clock) -> Option<(AgentKey, Vec<MeasurementRequest>)> {
+    pub(crate) fn take_due(&self, clock: &dyn Clock) -> Option<(AgentKey, Vec<MeasurementRequest>)> {
         let Tables { by_agent, timers } = &mut *self.0.lock();
         // The time is read under the lock. An older time would look like a clock that was set back.
         let timer = timers.take(clock.now())?;

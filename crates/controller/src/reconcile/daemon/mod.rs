@@ -35,17 +35,15 @@ use serin_base::object::ObjectKey;
 use serin_cluster::Cluster;
 use serin_io::clock::Clock;
 
-pub use crate::reconcile::queue;
-
 /// The wait after a failed pass. It doubles with each failure in a row.
 const FIRST_RETRY: Duration = Duration::from_millis(500);
 
 /// The longest wait after a failed pass. Short, so that a server that is back is noticed soon.
-pub const LONGEST_RETRY: Duration = Duration::from_secs(30);
+pub(crate) const LONGEST_RETRY: Duration = Duration::from_secs(30);
 
 /// How often all tasks are queued, in case an event was lost. This also fetches all sources, and
 /// reads the Secrets that are not watched.
-pub const RESYNC: Duration = Duration::from_secs(600);
+pub(crate) const RESYNC: Duration = Duration::from_secs(600);
 
 /// How long idle agents wait for the first sync after a start, because a git server can hang. A
 /// change of their objects still wakes them at once.
@@ -132,12 +130,12 @@ impl Daemon {
     }
 
     /// The controller that it runs.
-    pub fn controller(&self) -> &Controller {
+    pub(crate) fn controller(&self) -> &Controller {
         &self.controller
     }
 
     /// Queues a task.
-    pub fn wake(&self, task: Task) {
+    pub(crate) fn wake(&self, task: Task) {
         self.queue.lock().tasks.wake_with(self.priority(&task), task);
         self.wakeup.notify_one();
     }
@@ -457,7 +455,7 @@ impl HookTarget for Daemon {
 
 /// Counts a failure in `failures`. Returns how long to wait before the next try. `asked` is the
 /// delay that a server asked for.
-pub fn retry_after(failures: &mut BTreeMap<Task, u32>, task: &Task, asked: Option<Duration>) -> Duration {
+pub(crate) fn retry_after(failures: &mut BTreeMap<Task, u32>, task: &Task, asked: Option<Duration>) -> Duration {
     let count = failures.entry(task.clone()).or_default();
     let wait = FIRST_RETRY.saturating_mul(1 << (*count).min(10)).min(LONGEST_RETRY);
     *count = count.saturating_add(1);

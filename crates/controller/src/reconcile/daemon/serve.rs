@@ -51,7 +51,6 @@ pub enum ServeError {
     /// The mirror of a source cannot be opened, or its repository cannot be pushed to.
     #[error("cannot use source {source_name}")]
     Mirror {
-        /// The source.
         source_name: SourceName,
         /// Why.
         #[source]
@@ -64,10 +63,9 @@ pub enum ServeError {
 
 /// The daemon with everything that runs beside it.
 pub struct DaemonProcess {
-    /// The daemon.
     pub daemon: Arc<Daemon>,
     /// Readiness of the process.
-    pub health: Health,
+    pub(crate) health: Health,
     metrics: Metrics,
     cluster: AnyCluster,
     server: Option<Server>,

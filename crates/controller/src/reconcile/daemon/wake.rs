@@ -26,7 +26,7 @@ impl Controller {
     ///
     /// # Errors
     /// If the object cannot be read.
-    pub async fn tasks_after_change(&self, changed: &ObjectKey) -> Result<Vec<Task>, PassError> {
+    pub(crate) async fn tasks_after_change(&self, changed: &ObjectKey) -> Result<Vec<Task>, PassError> {
         self.agents.neighbours.invalidate(changed);
         self.agents.workloads.invalidate(changed);
         let mut agents = match &changed.kind {
@@ -162,7 +162,7 @@ impl Controller {
 
     /// The tasks after a failed pass. Agents with decisions show the error in their status, and
     /// the status branch shows a failure that lasts.
-    pub fn tasks_after_failure(&self, failed: &Task) -> Vec<Task> {
+    pub(crate) fn tasks_after_failure(&self, failed: &Task) -> Vec<Task> {
         let mut tasks = self.tasks_that_go_on(failed);
         // A commit that cannot be loaded ends its fetch with an error.
         let sources = self.sources.iter().filter(|source| self.is_task_of(source, failed));

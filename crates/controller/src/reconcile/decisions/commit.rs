@@ -23,7 +23,7 @@ use serin_git::NewCommit;
 use serin_manifest::decision::{Decision, Outcome, Planned, annotate, commit_message};
 
 /// What becomes of a decision. Without a commit, the outbox has the reason.
-pub enum Made {
+pub(crate) enum Made {
     Commit(NewCommit),
     /// Only a person may merge the commit, because of this doubt.
     InDoubt(NewCommit, String),
@@ -35,7 +35,7 @@ pub enum Made {
 
 impl EditedFiles<'_> {
     /// Makes the commit of a decision, with the time `at`. The next one builds on it.
-    pub async fn commit(&mut self, decision: &Decision, at: Timestamp) -> Result<Made, PassError> {
+    pub(crate) async fn commit(&mut self, decision: &Decision, at: Timestamp) -> Result<Made, PassError> {
         let (source, tip) = (self.source, &self.loaded.commit);
         let cluster = &self.controller.options.cluster_name;
         let set = |state, made| {
@@ -178,7 +178,7 @@ impl EditedFiles<'_> {
 
     /// Why a promotion has to wait, although it was decided: since then, the watch may have failed,
     /// or a freeze may have begun.
-    pub fn why_held(&self, decision: &Decision) -> Option<String> {
+    pub(crate) fn why_held(&self, decision: &Decision) -> Option<String> {
         let controller = self.controller;
         if decision.outcome != Outcome::Promoted {
             return None;

@@ -29,7 +29,7 @@ pub(super) type FileEdits = BTreeMap<TreePath, Vec<u8>>;
 pub(super) type CommitEdits = BTreeMap<TreePath, Option<Vec<u8>>>;
 
 /// The files of a commit, with the edits of the decisions so far.
-pub struct EditedFiles<'a> {
+pub(crate) struct EditedFiles<'a> {
     pub(super) controller: &'a Controller,
     pub(super) source: &'a Source,
     pub(super) loaded: &'a LoadedCommit,
@@ -48,7 +48,7 @@ pub struct EditedFiles<'a> {
 }
 
 impl<'a> EditedFiles<'a> {
-    pub fn new(controller: &'a Controller, source: &'a Source, loaded: &'a LoadedCommit) -> Self {
+    pub(crate) fn new(controller: &'a Controller, source: &'a Source, loaded: &'a LoadedCommit) -> Self {
         Self {
             controller,
             source,

@@ -13,21 +13,21 @@ use serin_manifest::decision::RollbackReason;
 use serin_revert::blame::{BlamedCause, GuiltyCommits, PathHistory, Succession};
 
 /// The rejection of the live version.
-pub struct RevertScope<'a> {
-    pub state: &'a RolloutState,
-    pub record: &'a DeployRecord,
-    pub rejected: &'a RejectedCandidate,
+pub(crate) struct RevertScope<'a> {
+    pub(crate) state: &'a RolloutState,
+    pub(crate) record: &'a DeployRecord,
+    pub(crate) rejected: &'a RejectedCandidate,
 }
 
 impl RevertScope<'_> {
     /// The newest release that has passed the failed step. `None`: that is stable.
-    pub fn base(&self) -> Option<&ReplacedRelease> {
+    pub(crate) fn base(&self) -> Option<&ReplacedRelease> {
         let step = self.rejected.failed_step?;
         self.record.replaced.iter().rfind(|release| release.passed_steps > step.index)
     }
 
     /// Why the tests do not show that a revert would help.
-    pub fn doubt(&self, cause: &BlamedCause, history: &PathHistory) -> Option<String> {
+    pub(crate) fn doubt(&self, cause: &BlamedCause, history: &PathHistory) -> Option<String> {
         if self.state.pods.running.stable_check.as_ref().is_some_and(|check| check.is_broken()) {
             return Some(
                 "stable was failing requests, so a revert may lead to a version that does not work".to_owned(),
@@ -51,7 +51,7 @@ impl RevertScope<'_> {
     }
 
     /// `None`: no test could clear one of the `guilty` commits.
-    pub fn choice(&self, guilty: &GuiltyCommits, history: &PathHistory) -> Option<CommitChoice> {
+    pub(crate) fn choice(&self, guilty: &GuiltyCommits, history: &PathHistory) -> Option<CommitChoice> {
         // An abort does not say which change is bad, even if each has overwritten the one before.
         let is_aborted = self.rejected.reason == RollbackReason::Aborted;
         let unpromoted = Vec::from_iter(self.record.unpromoted_commits().into_iter().cloned());
@@ -84,15 +84,15 @@ impl RevertScope<'_> {
 }
 
 /// The commits among which a person chooses.
-pub struct CommitChoice {
+pub(crate) struct CommitChoice {
     all: Vec<CommitSha>,
     /// Those that have failed without the others.
-    pub failed: Vec<CommitSha>,
+    pub(crate) failed: Vec<CommitSha>,
 }
 
 impl CommitChoice {
     /// The doubt about a revert of all commits.
-    pub fn about_all(&self) -> String {
+    pub(crate) fn about_all(&self) -> String {
         let commits = names(&self.all);
         if self.failed.is_empty() {
             return format!("any of the commits {commits} may be the cause, so choose which of them to revert");
@@ -102,7 +102,7 @@ impl CommitChoice {
     }
 
     /// The doubt about a revert of only the `failed` ones.
-    pub fn about_failed(&self) -> String {
+    pub(crate) fn about_failed(&self) -> String {
         let others = names(self.all.iter().filter(|commit| !self.failed.contains(commit)));
         format!("the release of {} has already failed by itself, so the revert keeps {others}", names(&self.failed))
     }

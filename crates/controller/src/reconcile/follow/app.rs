@@ -25,7 +25,7 @@ use serin_engine::input::world::World;
 
 /// The parts of each workload, by its name.
 #[derive(Default)]
-pub struct WorkloadIndex(BTreeMap<String, BTreeSet<SharedPart>>);
+pub(crate) struct WorkloadIndex(BTreeMap<String, BTreeSet<SharedPart>>);
 
 impl ObjectIndex for WorkloadIndex {
     fn insert(&mut self, workload: Arc<Object>) {
@@ -50,7 +50,7 @@ impl WorkloadIndex {
 
 impl Controller {
     /// Adds the workloads to the world of an agent that checks its releases.
-    pub async fn observe_app(&self, world: &mut World, managing: Option<&(Arc<Source>, Arc<LoadedCommit>)>) {
+    pub(crate) async fn observe_app(&self, world: &mut World, managing: Option<&(Arc<Source>, Arc<LoadedCommit>)>) {
         let workload = world.other_tool.as_ref().and_then(|objects| objects.deployment.clone());
         let Some(workload) = workload.filter(|_| checks_release(&world.agent)) else { return };
         match self.read_app(world, Arc::clone(&workload)).await {
@@ -63,7 +63,7 @@ impl Controller {
     }
 
     /// The agents of which a `changed` workload may be a sibling.
-    pub async fn agents_beside(&self, changed: &ObjectKey) -> Vec<AgentKey> {
+    pub(crate) async fn agents_beside(&self, changed: &ObjectKey) -> Vec<AgentKey> {
         if !self.agents.workloads.has(&changed.kind, &changed.namespace)
             || self.reference_index.has(&AgentKey::new(&changed.namespace, &changed.name))
             || self.has_agent_in_git(changed)
@@ -139,7 +139,7 @@ async fn pods_of_workload(cluster: &dyn ClusterReader, workload: &Object) -> Res
 }
 
 /// The pods of an `agent` in place, each with the annotation from which tests take their port.
-pub async fn tested_pods(cluster: &dyn ClusterReader, agent: &Object) -> Result<Vec<Arc<Object>>, ClusterError> {
+pub(crate) async fn tested_pods(cluster: &dyn ClusterReader, agent: &Object) -> Result<Vec<Arc<Object>>, ClusterError> {
     let Some(key) = followed_deployment(agent) else { return Ok(Vec::new()) };
     let Some(workload) = foreign(cluster, &key).await? else { return Ok(Vec::new()) };
     let port = pod_source(&Edit::with_edited_pods(agent)).template().and_then(Workload::target_port);

@@ -16,18 +16,18 @@ use serin_revert::blame::{
 /// Each costs a search of the history, and a message names only a few.
 const MAX_SEARCHED_FILES: usize = 10;
 
-pub struct CauseSearch<'a> {
-    pub paths: &'a RevertPaths<'a>,
+pub(crate) struct CauseSearch<'a> {
+    pub(crate) paths: &'a RevertPaths<'a>,
     /// Its stable version is the one that a revert leads to.
-    pub record: &'a DeployRecord,
-    pub history: &'a PathHistory,
-    pub app: &'a FailedApp,
+    pub(crate) record: &'a DeployRecord,
+    pub(crate) history: &'a PathHistory,
+    pub(crate) app: &'a FailedApp,
     /// The Application, Kustomization or HelmRelease.
-    pub release: Option<&'a Object>,
+    pub(crate) release: Option<&'a Object>,
 }
 
 impl CauseSearch<'_> {
-    pub async fn run(&self) -> Result<Result<BlamedCause, Suspects>, RepositoryError> {
+    pub(crate) async fn run(&self) -> Result<Result<BlamedCause, Suspects>, RepositoryError> {
         let good = self.last_good_commit().await?;
         // Without a new report of the tool, it may have deployed any commit.
         let deployed = match self.paths.reported_commit(self.record).await? {

@@ -23,9 +23,9 @@ pub(super) struct RecentChange {
 /// The `revertPaths` of an agent in a repository.
 pub struct RevertPaths<'a> {
     pub(super) repository: &'a dyn Repository,
-    pub paths: Vec<TreePath>,
+    pub(crate) paths: Vec<TreePath>,
     /// The newest commit that counts.
-    pub tip: &'a CommitSha,
+    pub(crate) tip: &'a CommitSha,
     /// Serin's own manifests, whose files the other tool does not render.
     own: &'a Desired,
 }
@@ -58,7 +58,7 @@ impl<'a> RevertPaths<'a> {
     }
 
     /// Whether `tip` is known, and contains `commit`.
-    pub async fn is_in(&self, tip: Option<&CommitSha>, commit: &CommitSha) -> Result<bool, RepositoryError> {
+    pub(crate) async fn is_in(&self, tip: Option<&CommitSha>, commit: &CommitSha) -> Result<bool, RepositoryError> {
         match tip {
             Some(tip) => self.repository.contains(tip, commit).await,
             None => Ok(false),
@@ -66,7 +66,7 @@ impl<'a> RevertPaths<'a> {
     }
 
     /// The commit of the branch that a `revision` stands for.
-    pub async fn commit_of(&self, revision: &ToolRevision) -> Result<Option<CommitSha>, RepositoryError> {
+    pub(crate) async fn commit_of(&self, revision: &ToolRevision) -> Result<Option<CommitSha>, RepositoryError> {
         let commit = match (revision.commit(), revision.hash()) {
             (None, Some(prefix)) => self.repository.expand_hash(&prefix).await?,
             (commit, _) => commit,
@@ -111,7 +111,7 @@ impl<'a> RevertPaths<'a> {
     }
 
     /// The recent changes. Only those after stable can be blamed, up to the commit in the `record`.
-    pub async fn history(&self, record: &DeployRecord) -> Result<PathHistory, RepositoryError> {
+    pub(crate) async fn history(&self, record: &DeployRecord) -> Result<PathHistory, RepositoryError> {
         let origin = record.stable.origin.as_ref();
         // This also fetches the history of a shallow mirror.
         let has_lost_origin = origin.is_some() && !self.has(origin).await?;
@@ -187,7 +187,10 @@ impl<'a> RevertPaths<'a> {
 
     /// The files that these `commits` change elsewhere, without documentation and Serin's own.
     /// `None`: the repository is too large to list.
-    pub async fn changed_outside(&self, commits: &[CommitSha]) -> Result<Option<BTreeSet<TreePath>>, RepositoryError> {
+    pub(crate) async fn changed_outside(
+        &self,
+        commits: &[CommitSha],
+    ) -> Result<Option<BTreeSet<TreePath>>, RepositoryError> {
         let mut files = BTreeSet::new();
         for commit in commits {
             if let Some(parent) = self.parent_of(commit).await? {
@@ -199,7 +202,7 @@ impl<'a> RevertPaths<'a> {
     }
 
     /// The same for two commits.
-    pub async fn outside_between(
+    pub(crate) async fn outside_between(
         &self,
         before: &CommitSha,
         after: &CommitSha,
@@ -214,7 +217,7 @@ impl<'a> RevertPaths<'a> {
     }
 
     /// What these `commits` change in the manifests elsewhere.
-    pub async fn edits_outside(&self, commits: &[CommitSha]) -> Result<Vec<PathCommit>, RepositoryError> {
+    pub(crate) async fn edits_outside(&self, commits: &[CommitSha]) -> Result<Vec<PathCommit>, RepositoryError> {
         let everything = ChangedPaths { repository: self.repository, paths: &[TreePath::new("")] };
         let mut changes = Vec::new();
         for commit in commits {
@@ -237,7 +240,7 @@ impl<'a> RevertPaths<'a> {
     }
 
     /// See [`ChangedPaths::changed_link`].
-    pub async fn changed_link(&self, commit: &CommitSha) -> Result<Option<TreePath>, RepositoryError> {
+    pub(crate) async fn changed_link(&self, commit: &CommitSha) -> Result<Option<TreePath>, RepositoryError> {
         let Some(parent) = self.parent_of(commit).await? else {
             return Ok(None);
         };

@@ -21,7 +21,7 @@ use serin_manifest::workload::followed::{
     PUBLISHES_UNREADY, is_read_live, join, renamed_service, serves_pods_of, used_by_pods,
 };
 
-pub fn of_others(cluster: &dyn ClusterReader) -> &dyn ClusterReader {
+pub(crate) fn of_others(cluster: &dyn ClusterReader) -> &dyn ClusterReader {
     cluster.of_other_tools().unwrap_or(cluster)
 }
 
@@ -104,7 +104,10 @@ async fn claim(cluster: &dyn ClusterReader, key: &ObjectKey) -> Option<Arc<Objec
 }
 
 /// The objects around a live `agent`, if another tool owns them.
-pub async fn tool_objects(cluster: &dyn ClusterReader, agent: &Object) -> Result<Option<ToolObjects>, ClusterError> {
+pub(crate) async fn tool_objects(
+    cluster: &dyn ClusterReader,
+    agent: &Object,
+) -> Result<Option<ToolObjects>, ClusterError> {
     let Some(key) = followed_deployment(agent) else { return Ok(None) };
     let name = service_name(agent);
     let mut objects = ToolObjects {
@@ -190,7 +193,7 @@ pub(super) async fn read_applier(
 }
 
 /// The pods that wait for the verdict on an `agent`, or have done so. This costs a request.
-pub async fn verdict_pods(cluster: &dyn ClusterReader, agent: &AgentKey) -> Vec<Arc<Object>> {
+pub(crate) async fn verdict_pods(cluster: &dyn ClusterReader, agent: &AgentKey) -> Vec<Arc<Object>> {
     let mut pods = of_others(cluster).list(&Kind::POD, Some(&agent.namespace)).await.unwrap_or_default();
     pods.retain(|pod| asks_for_verdict(pod, &agent.name));
     pods
@@ -218,7 +221,7 @@ pub(super) async fn versioned_config_maps(
 }
 
 /// The objects of the other tool whose changes must wake a live `agent`.
-pub fn watched_keys(agent: &Object, objects: &ToolObjects) -> BTreeSet<ObjectKey> {
+pub(crate) fn watched_keys(agent: &Object, objects: &ToolObjects) -> BTreeSet<ObjectKey> {
     let mut keys = objects.deployment.as_deref().map(config_maps_of).unwrap_or_default();
     keys.insert(ObjectKey::new(Kind::SERVICE, agent.namespace(), service_name(agent)));
     keys.extend(objects.autoscaler.clone());

@@ -15,7 +15,7 @@ use serin_git::RepositoryError;
 pub(super) const SETTLING_TIME: SignedDuration = SignedDuration::from_secs(3);
 
 #[derive(Default)]
-pub struct FollowMemory {
+pub(crate) struct FollowMemory {
     /// The last unrecorded change of each agent, and when a pass first saw it.
     changes: Mutex<BTreeMap<AgentKey, (UnrecordedChange, Timestamp)>>,
     searches: Mutex<BTreeMap<AgentKey, PathSearch>>,
@@ -66,7 +66,7 @@ impl FollowMemory {
     }
 
     /// The agents whose `revertPaths` may have changed since their last pass.
-    pub async fn changed_by(&self, source: &Source, loaded: &LoadedCommit) -> Vec<AgentKey> {
+    pub(crate) async fn changed_by(&self, source: &Source, loaded: &LoadedCommit) -> Vec<AgentKey> {
         self.skip_unrelated_commits(source, loaded).await;
         let searches = self.searches.lock().clone();
         let mut agents = Vec::new();
@@ -104,7 +104,7 @@ impl FollowMemory {
     }
 
     /// The agents whose `revertPaths` include a file.
-    pub fn sharing(&self, file: &TreePath) -> Vec<AgentKey> {
+    pub(crate) fn sharing(&self, file: &TreePath) -> Vec<AgentKey> {
         self.searches
             .lock()
             .iter()
@@ -113,7 +113,7 @@ impl FollowMemory {
             .collect()
     }
 
-    pub fn forget(&self, agent: &AgentKey) {
+    pub(crate) fn forget(&self, agent: &AgentKey) {
         self.changes.lock().remove(agent);
         self.searches.lock().remove(agent);
     }

@@ -19,8 +19,8 @@
 //! | `memory` | keeps what the next pass need not read again, and times the settling |
 //! | `orphan` | deletes the Deployments without an agent. This is the only write |
 
-pub mod app;
-pub mod cause;
+pub(crate) mod app;
+pub(crate) mod cause;
 mod chart_label;
 mod delivery;
 pub mod history;

@@ -21,14 +21,14 @@ use serin_manifest::workload::followed::serves_pods_of;
 const ORPHAN_POLL: SignedDuration = SignedDuration::from_mins(1);
 
 /// The agent whose stable Deployment would have this key.
-pub fn agent_of_stable(key: &ObjectKey) -> Option<AgentKey> {
+pub(crate) fn agent_of_stable(key: &ObjectKey) -> Option<AgentKey> {
     key.name.strip_suffix(STABLE_SUFFIX).map(|name| AgentKey::new(&key.namespace, name))
 }
 
 impl Controller {
     /// Deletes the Deployments of an `agent` that neither git nor the cluster has. Returns
     /// the next try if stable is still needed.
-    pub async fn delete_orphan(
+    pub(crate) async fn delete_orphan(
         &self,
         leading: &Leading,
         agent: &AgentKey,

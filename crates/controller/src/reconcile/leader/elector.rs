@@ -104,7 +104,7 @@ impl Elector {
     }
 
     /// The Lease.
-    pub fn lease(&self) -> &ObjectKey {
+    pub(crate) fn lease(&self) -> &ObjectKey {
         &self.lease
     }
 
@@ -136,7 +136,7 @@ impl Elector {
     }
 
     /// Releases the Lease if this process holds it, so that another one can take over at once.
-    pub async fn release(mut self) {
+    pub(crate) async fn release(mut self) {
         let Some(term) = self.term.take() else { return };
         term.end();
         self.metrics.sync.set_leader(false);

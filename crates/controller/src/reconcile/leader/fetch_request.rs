@@ -21,7 +21,11 @@ pub(super) fn last_request(lease: &Object) -> Option<String> {
 ///
 /// # Errors
 /// If the Lease cannot be read or written.
-pub async fn request_fetch(cluster: &Arc<dyn Cluster>, lease: &ObjectKey, now: Timestamp) -> Result<(), ClusterError> {
+pub(crate) async fn request_fetch(
+    cluster: &Arc<dyn Cluster>,
+    lease: &ObjectKey,
+    now: Timestamp,
+) -> Result<(), ClusterError> {
     loop {
         let Some(live) = cluster.get(lease).await? else { return Ok(()) };
         let patch = json!({"metadata": {"annotations": {ANNOTATION: now.to_string()}}});

@@ -32,7 +32,7 @@ impl HolderIdentity {
     }
 
     /// The host name (in a cluster: the name of the pod) and a random suffix.
-    pub fn name(&self) -> &str {
+    pub(crate) fn name(&self) -> &str {
         &self.name
     }
 }

@@ -28,17 +28,17 @@ use serde_json::{Value, json};
 use serin_base::object::Object;
 
 /// How long after its last change a Lease belongs to its holder.
-pub const LEASE_DURATION: Duration = Duration::from_secs(12);
+pub(crate) const LEASE_DURATION: Duration = Duration::from_secs(12);
 /// How long after sending its last successful renewal the holder may write.
-pub const RENEW_DEADLINE: Duration = Duration::from_secs(7);
+pub(crate) const RENEW_DEADLINE: Duration = Duration::from_secs(7);
 /// How often the holder renews.
-pub const RENEW_INTERVAL: Duration = Duration::from_secs(2);
+pub(crate) const RENEW_INTERVAL: Duration = Duration::from_secs(2);
 /// How often other processes read the Lease.
-pub const POLL_INTERVAL: Duration = Duration::from_secs(1);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long the holder waits after a failed renewal.
-pub const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+pub(crate) const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a process that does not lead may take to read and write the Lease.
-pub const ACQUIRE_TIMEOUT: Duration = Duration::from_secs(15);
+pub(crate) const ACQUIRE_TIMEOUT: Duration = Duration::from_secs(15);
 /// The longest duration that counts. Otherwise, a wrong one could stop all processes for hours.
 const MAX_DURATION: Duration = Duration::from_secs(60);
 
@@ -47,22 +47,22 @@ const RELEASED_DURATION: Duration = Duration::from_secs(1);
 
 /// The `spec` of a Lease.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct LeaseRecord {
+pub(crate) struct LeaseRecord {
     /// `holderIdentity`. Empty: nobody holds the Lease.
-    pub holder: String,
+    pub(crate) holder: String,
     /// `leaseDurationSeconds`.
-    pub duration: Duration,
+    pub(crate) duration: Duration,
     /// `acquireTime`, by the holder's clock.
-    pub acquired: Option<Timestamp>,
+    pub(crate) acquired: Option<Timestamp>,
     /// `renewTime`, by the holder's clock. Only a change of it matters.
-    pub renewed: Option<Timestamp>,
+    pub(crate) renewed: Option<Timestamp>,
     /// `leaseTransitions`: how often the holder has changed.
-    pub transitions: u32,
+    pub(crate) transitions: u32,
 }
 
 impl LeaseRecord {
     /// Reads a Lease. Missing and invalid fields have their defaults: such a Lease is free.
-    pub fn read(lease: &Object) -> Self {
+    pub(crate) fn read(lease: &Object) -> Self {
         let number = |pointer: &str| lease.integer(pointer).and_then(|number| u32::try_from(number).ok()).unwrap_or(0);
         let time = |pointer: &str| lease.text(pointer).and_then(|text| text.parse().ok());
         Self {
@@ -74,7 +74,7 @@ impl LeaseRecord {
         }
     }
 
-    pub fn spec(&self) -> Value {
+    pub(crate) fn spec(&self) -> Value {
         // The API type is MicroTime.
         let time = |time: &Option<Timestamp>| time.map(|time| format!("{time:.6}"));
         json!({
@@ -87,7 +87,7 @@ impl LeaseRecord {
     }
 
     /// The record with which `identity` acquires or renews the Lease.
-    pub fn held_by(identity: &str, before: Option<&Self>, now: LeaseTime) -> Self {
+    pub(crate) fn held_by(identity: &str, before: Option<&Self>, now: LeaseTime) -> Self {
         let own = before.filter(|before| before.holder == identity);
         Self {
             holder: identity.to_owned(),
@@ -103,18 +103,18 @@ impl LeaseRecord {
     }
 
     /// The record with which the holder releases the Lease.
-    pub fn released(&self, now: LeaseTime) -> Self {
+    pub(crate) fn released(&self, now: LeaseTime) -> Self {
         Self { holder: String::new(), duration: RELEASED_DURATION, renewed: Some(now.wall), ..self.clone() }
     }
 }
 
 /// The same instant on two clocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct LeaseTime {
+pub(crate) struct LeaseTime {
     /// Since the process began. Never jumps, but may stand still while the machine is suspended.
-    pub monotonic: Duration,
+    pub(crate) monotonic: Duration,
     /// May jump in both directions.
-    pub wall: Timestamp,
+    pub(crate) wall: Timestamp,
 }
 
 impl LeaseTime {
@@ -130,15 +130,15 @@ impl LeaseTime {
 
 /// A record, and when this process first saw it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ObservedLease {
-    pub record: LeaseRecord,
-    pub since: LeaseTime,
+pub(crate) struct ObservedLease {
+    pub(crate) record: LeaseRecord,
+    pub(crate) since: LeaseTime,
 }
 
 impl ObservedLease {
     /// The observation after a read. `record` is `None` if the Lease does not exist. A deleted
     /// Lease counts as unchanged.
-    pub fn update(before: Option<Self>, record: Option<LeaseRecord>, now: LeaseTime) -> Option<Self> {
+    pub(crate) fn update(before: Option<Self>, record: Option<LeaseRecord>, now: LeaseTime) -> Option<Self> {
         match (before, record) {
             (before, None) => before,
             (Some(before), Some(record)) if before.record == record => Some(before),
@@ -149,7 +149,7 @@ impl ObservedLease {
 
 /// What a process does next about the Lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LeaseAction {
+pub(crate) enum LeaseAction {
     Acquire,
     Renew,
     /// Another process holds the Lease. Read it again after this time.
@@ -157,7 +157,7 @@ pub enum LeaseAction {
 }
 
 /// What `identity` does next. `observed` is `None` if the Lease was never seen.
-pub fn next_action(identity: &str, observed: Option<&ObservedLease>, now: LeaseTime) -> LeaseAction {
+pub(crate) fn next_action(identity: &str, observed: Option<&ObservedLease>, now: LeaseTime) -> LeaseAction {
     let Some(ObservedLease { record, since }) = observed else { return LeaseAction::Acquire };
     if record.holder.is_empty() {
         return LeaseAction::Acquire;
@@ -182,12 +182,12 @@ pub fn unheld_since(lease: &Object, now: Timestamp) -> Option<Timestamp> {
 }
 
 /// How long the holder may still write, if it sent its last successful renewal at `renewed`.
-pub fn time_left(renewed: LeaseTime, now: LeaseTime) -> Duration {
+pub(crate) fn time_left(renewed: LeaseTime, now: LeaseTime) -> Duration {
     RENEW_DEADLINE.saturating_sub(now.at_most_since(renewed))
 }
 
 /// How long the holder waits until its next renewal, if it sent the last one at `sent`.
-pub fn until_next_renewal(sent: LeaseTime, now: LeaseTime) -> Duration {
+pub(crate) fn until_next_renewal(sent: LeaseTime, now: LeaseTime) -> Duration {
     with_jitter(RENEW_INTERVAL, sent).saturating_sub(now.at_least_since(sent))
 }
 

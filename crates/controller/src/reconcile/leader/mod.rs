@@ -27,11 +27,12 @@ use tokio::time::Instant;
 use serin_cluster::{Cluster, ClusterReader};
 use serin_io::clock::Clock;
 
+pub(crate) use lease::RENEW_INTERVAL;
+pub use lease::unheld_since;
 use lease::{LeaseTime, time_left};
-pub use lease::{RENEW_INTERVAL, unheld_since};
 
 pub use elector::{Elector, LeadershipChange};
-pub use fetch_request::request_fetch;
+pub(crate) use fetch_request::request_fetch;
 pub use identity::HolderIdentity;
 
 /// How this process becomes the leader.
@@ -73,7 +74,7 @@ impl Leading {
     ///
     /// # Errors
     /// If this process does not lead any more.
-    pub fn check(&self) -> Result<(), NotLeading> {
+    pub(crate) fn check(&self) -> Result<(), NotLeading> {
         match &self.0 {
             Basis::Alone => Ok(()),
             Basis::Term(term) => match term.time_left() {
@@ -85,11 +86,11 @@ impl Leading {
 }
 
 /// A cluster that can always be read, but written only with a [`Leading`].
-pub struct GuardedCluster(Arc<dyn Cluster>);
+pub(crate) struct GuardedCluster(Arc<dyn Cluster>);
 
 impl GuardedCluster {
     /// Guards the writes to `cluster`.
-    pub fn new(cluster: Arc<dyn Cluster>) -> Self {
+    pub(crate) fn new(cluster: Arc<dyn Cluster>) -> Self {
         Self(cluster)
     }
 
@@ -97,7 +98,7 @@ impl GuardedCluster {
     ///
     /// # Errors
     /// If this process does not lead any more.
-    pub fn as_leader(&self, leading: &Leading) -> Result<&dyn Cluster, NotLeading> {
+    pub(crate) fn as_leader(&self, leading: &Leading) -> Result<&dyn Cluster, NotLeading> {
         leading.check()?;
         Ok(self.0.as_ref())
     }
@@ -106,7 +107,7 @@ impl GuardedCluster {
     ///
     /// # Errors
     /// If this process does not lead any more.
-    pub fn as_writer(&self, leading: &Leading, user: Option<&str>) -> Result<Arc<dyn Cluster>, NotLeading> {
+    pub(crate) fn as_writer(&self, leading: &Leading, user: Option<&str>) -> Result<Arc<dyn Cluster>, NotLeading> {
         leading.check()?;
         let cluster = Arc::clone(&self.0);
         Ok(match user {

@@ -93,37 +93,37 @@ struct CachedHistory {
 }
 
 /// How a pass has changed the status of an agent.
-pub struct StatusUpdate {
+pub(crate) struct StatusUpdate {
     /// The report of the previous pass.
-    pub before: Option<RolloutReport>,
+    pub(crate) before: Option<RolloutReport>,
     /// The source that the agent does not belong to any more.
-    pub left: Option<SourceName>,
+    pub(crate) left: Option<SourceName>,
     /// Whether the status branch has to be written.
-    pub is_changed: bool,
+    pub(crate) is_changed: bool,
     /// See [`AgentStatus::lasting_problem`]. The second value is the message of the agent.
-    pub problem: Option<(String, String)>,
+    pub(crate) problem: Option<(String, String)>,
 }
 
 /// The data for a commit on a status branch.
-pub struct StatusData {
-    pub overview: Overview,
-    pub statuses: Vec<Arc<CachedStatus>>,
-    pub histories: Vec<RolloutHistory>,
+pub(crate) struct StatusData {
+    pub(crate) overview: Overview,
+    pub(crate) statuses: Vec<Arc<CachedStatus>>,
+    pub(crate) histories: Vec<RolloutHistory>,
 }
 
 impl AgentCache {
-    pub fn keys(&self) -> Vec<AgentKey> {
+    pub(crate) fn keys(&self) -> Vec<AgentKey> {
         self.0.lock().live.keys().cloned().collect()
     }
 
     /// Stores the agents whose AgentRollout has an active rollout.
-    pub fn set_recorded_rollouts(&self, agents: &[AgentKey]) {
+    pub(crate) fn set_recorded_rollouts(&self, agents: &[AgentKey]) {
         self.0.lock().recorded_rollouts = agents.iter().cloned().collect();
     }
 
     /// Whether a rollout of the agent was in progress in its last pass, or at the last resync if
     /// the agent had no pass yet.
-    pub fn is_rolling_out(&self, agent: &AgentKey) -> bool {
+    pub(crate) fn is_rolling_out(&self, agent: &AgentKey) -> bool {
         let agents = self.0.lock();
         match agents.live.get(agent) {
             Some(known) if known.report.is_some() => known.is_rolling_out,
@@ -132,18 +132,18 @@ impl AgentCache {
     }
 
     /// The status of its last pass.
-    pub fn status_of(&self, agent: &AgentKey) -> Option<Arc<CachedStatus>> {
+    pub(crate) fn status_of(&self, agent: &AgentKey) -> Option<Arc<CachedStatus>> {
         self.0.lock().live.get(agent)?.status.clone()
     }
 
     /// The source that the agent belongs to.
-    pub fn source_of(&self, agent: &AgentKey) -> Option<SourceName> {
+    pub(crate) fn source_of(&self, agent: &AgentKey) -> Option<SourceName> {
         self.0.lock().live.get(agent)?.source.clone()
     }
 
     /// Whether the spec is unchanged since the last pass, and the commit that had last changed the
     /// agent at that pass. `None`: the agent had no pass since the start.
-    pub fn last_spec(&self, live: &Object) -> Option<(bool, Option<CommitSha>)> {
+    pub(crate) fn last_spec(&self, live: &Object) -> Option<(bool, Option<CommitSha>)> {
         let agents = self.0.lock();
         let known = agents.live.get(&live.agent_key())?;
         let is_same = *known.spec.as_ref()? == SpecStamp::of(live);
@@ -151,7 +151,7 @@ impl AgentCache {
     }
 
     /// The commit of a decision whose new spec no pass has seen yet.
-    pub fn unseen_decision(&self, agent: &AgentKey) -> Option<CommitSha> {
+    pub(crate) fn unseen_decision(&self, agent: &AgentKey) -> Option<CommitSha> {
         self.0.lock().live.get(agent)?.unseen_decision.clone()
     }
 
@@ -161,13 +161,13 @@ impl AgentCache {
     }
 
     /// The histories of its last rollouts, oldest first.
-    pub fn histories(&self, agent: &AgentKey) -> Vec<RolloutHistory> {
+    pub(crate) fn histories(&self, agent: &AgentKey) -> Vec<RolloutHistory> {
         let agents = self.0.lock();
         agents.live.get(agent).iter().flat_map(|known| &known.histories).map(|known| known.history.clone()).collect()
     }
 
     /// The commit that has started a rollout, if it is known.
-    pub fn commit_of(&self, agent: &AgentKey, rollout: &RolloutId) -> Option<CommitSha> {
+    pub(crate) fn commit_of(&self, agent: &AgentKey, rollout: &RolloutId) -> Option<CommitSha> {
         let agents = self.0.lock();
         let known = agents.live.get(agent)?.histories.iter().find(|known| known.history.rollout == *rollout)?;
         // If this process has not seen the start, the caller has to search the status branch, which
@@ -177,7 +177,7 @@ impl AgentCache {
 
     /// The agents that need a pass after a new commit, even if their manifests are unchanged: their
     /// status may show a problem in git that is solved now, or a new one.
-    pub fn waiting_for(&self, source: &SourceName, loaded: &LoadedCommit) -> Vec<AgentKey> {
+    pub(crate) fn waiting_for(&self, source: &SourceName, loaded: &LoadedCommit) -> Vec<AgentKey> {
         let (invalid, has_unreadable_file) = (&loaded.desired.invalid, !loaded.desired.allows_pruning());
         let is_waiting = |agent: &AgentKey, known: &CachedAgent| {
             // A revert that was pushed during a restart must not wait for the sync of all objects.
@@ -195,7 +195,7 @@ impl AgentCache {
 
     /// Until when the deferrable writes of an agent wait. `None`: they are due. `has_deferrable`:
     /// the current plan has such writes.
-    pub fn deferred_until(&self, agent: &AgentKey, has_deferrable: bool, now: Timestamp) -> Option<Timestamp> {
+    pub(crate) fn deferred_until(&self, agent: &AgentKey, has_deferrable: bool, now: Timestamp) -> Option<Timestamp> {
         let mut agents = self.0.lock();
         let known = agents.live.entry(agent.clone()).or_default();
         if !has_deferrable {
@@ -212,7 +212,7 @@ impl AgentCache {
     }
 
     /// Stores the result of a pass.
-    pub fn update(
+    pub(crate) fn update(
         &self,
         agent: &AgentKey,
         source: Option<&SourceName>,
@@ -251,19 +251,19 @@ impl AgentCache {
 
     /// Notes that a pass knew what a restart loses: the manifests, and what the API server and the
     /// git server refuse. The status of an earlier pass can lack a problem.
-    pub fn confirm_status(&self, agent: &AgentKey) {
+    pub(crate) fn confirm_status(&self, agent: &AgentKey) {
         if let Some(known) = self.0.lock().live.get_mut(agent) {
             known.is_confirmed = true;
         }
     }
 
     /// Whether the statuses of all known agents of these sources are confirmed.
-    pub fn are_statuses_confirmed(&self, sources: &BTreeSet<SourceName>) -> bool {
+    pub(crate) fn are_statuses_confirmed(&self, sources: &BTreeSet<SourceName>) -> bool {
         self.0.lock().live.values().all(|known| known.is_confirmed || !known.is_of(sources))
     }
 
     /// Replaces the status of an agent whose passes fail, unless it has this message already.
-    pub fn set_failing(&self, source: Option<&SourceName>, mut status: AgentStatus) {
+    pub(crate) fn set_failing(&self, source: Option<&SourceName>, mut status: AgentStatus) {
         let mut agents = self.0.lock();
         let known = agents.live.entry(status.agent.clone()).or_default();
         if known.status().is_some_and(|before| before.message == status.message) {
@@ -282,7 +282,7 @@ impl AgentCache {
     }
 
     /// Adds a fact to the history of its rollout.
-    pub fn add_fact(
+    pub(crate) fn add_fact(
         &self,
         agent: &AgentKey,
         fact: &Fact,
@@ -319,7 +319,7 @@ impl AgentCache {
     }
 
     /// Adds the versions and the steps to the history of a rollout that has just started.
-    pub fn set_start(&self, agent: &AgentKey, rollout: &RolloutId, start: Option<RolloutStart>) {
+    pub(crate) fn set_start(&self, agent: &AgentKey, rollout: &RolloutId, start: Option<RolloutStart>) {
         let mut agents = self.0.lock();
         let mut histories = agents.live.get_mut(agent).into_iter().flat_map(|known| &mut known.histories);
         if let Some(known) = histories.find(|known| known.history.rollout == *rollout) {
@@ -328,7 +328,7 @@ impl AgentCache {
     }
 
     /// Remembers the commit of a decision.
-    pub fn add_commit(&self, decision: &Decision, commit: &CommitSha, now: Timestamp) {
+    pub(crate) fn add_commit(&self, decision: &Decision, commit: &CommitSha, now: Timestamp) {
         let mut agents = self.0.lock();
         let known = agents.live.entry(decision.agent.clone()).or_default();
         // The removal of a patch can leave the spec as it is.
@@ -339,7 +339,7 @@ impl AgentCache {
     }
 
     /// Removes a deleted agent, and ends its rollout. Returns whether it was known.
-    pub fn remove(&self, agent: &AgentKey, now: Timestamp) -> bool {
+    pub(crate) fn remove(&self, agent: &AgentKey, now: Timestamp) -> bool {
         let mut agents = self.0.lock();
         let Some(mut known) = agents.live.remove(agent) else { return false };
         if let Some(active) = known.report().and_then(|report| report.state.active) {
@@ -357,7 +357,7 @@ impl AgentCache {
 
     /// Ends the rollout in a status that `writer` has `published`, if its agent was deleted while
     /// Serin was not running. Call this only after all agents had a pass.
-    pub fn end_deleted(&self, writer: &SourceName, published: AgentStatus, now: Timestamp) {
+    pub(crate) fn end_deleted(&self, writer: &SourceName, published: AgentStatus, now: Timestamp) {
         let AgentStatus { agent, rollout: Some(rollout), created_at, .. } = published else { return };
         let Agents { live, deleted, .. } = &mut *self.0.lock();
         // An agent that was created again does not continue the rollout.
@@ -375,23 +375,23 @@ impl AgentCache {
     }
 
     /// Removes and returns all agents.
-    pub fn clear(&self) -> Vec<AgentKey> {
+    pub(crate) fn clear(&self) -> Vec<AgentKey> {
         std::mem::take(&mut *self.0.lock()).live.into_keys().collect()
     }
 
     /// Filters for agents that had no complete pass since the start.
-    pub fn without_status(&self, agents: impl Iterator<Item = AgentKey>) -> Vec<AgentKey> {
+    pub(crate) fn without_status(&self, agents: impl Iterator<Item = AgentKey>) -> Vec<AgentKey> {
         let known = self.0.lock();
         agents.filter(|agent| known.live.get(agent).is_none_or(|known| known.status.is_none())).collect()
     }
 
     /// The files with the histories of the last rollouts.
-    pub fn history_paths(&self, sources: &BTreeSet<SourceName>) -> BTreeSet<TreePath> {
+    pub(crate) fn history_paths(&self, sources: &BTreeSet<SourceName>) -> BTreeSet<TreePath> {
         self.paths_of_histories(sources, |_| true)
     }
 
     /// The files with histories that still have to be completed from the status branch.
-    pub fn partial_history_paths(&self, sources: &BTreeSet<SourceName>) -> BTreeSet<TreePath> {
+    pub(crate) fn partial_history_paths(&self, sources: &BTreeSet<SourceName>) -> BTreeSet<TreePath> {
         self.paths_of_histories(sources, |known| known.is_partial)
     }
 
@@ -407,7 +407,7 @@ impl AgentCache {
 
     /// Completes histories from the files of a status branch. `searched` are the paths of all
     /// histories that were looked for.
-    pub fn restore_histories(
+    pub(crate) fn restore_histories(
         &self,
         sources: &BTreeSet<SourceName>,
         files: &BTreeMap<TreePath, Vec<u8>>,
@@ -420,20 +420,20 @@ impl AgentCache {
     }
 
     /// See [`CachedAgent::restore_status`].
-    pub fn restore_status(&self, sources: &BTreeSet<SourceName>, published: &AgentStatus) {
+    pub(crate) fn restore_status(&self, sources: &BTreeSet<SourceName>, published: &AgentStatus) {
         if let Some(known) = self.0.lock().live.get_mut(&published.agent).filter(|known| known.is_of(sources)) {
             known.restore_status(published);
         }
     }
 
     /// The statuses and histories of all agents of these sources. Marks them as published.
-    pub fn take_all(&self, sources: &BTreeSet<SourceName>) -> StatusData {
+    pub(crate) fn take_all(&self, sources: &BTreeSet<SourceName>) -> StatusData {
         self.take(sources, |_| true)
     }
 
     /// The statuses and histories that are not published yet. Marks them as published. Call this
     /// only after the last commit has succeeded.
-    pub fn take_changed(&self, sources: &BTreeSet<SourceName>) -> StatusData {
+    pub(crate) fn take_changed(&self, sources: &BTreeSet<SourceName>) -> StatusData {
         self.0.lock().deleted.retain(|(_, known)| known.is_unpublished || !known.is_of(sources));
         self.take(sources, |known| known.is_unpublished)
     }

@@ -22,7 +22,7 @@ use serin_report::applied::{RefusedObject, SourceRecord};
 const MAX_CHARS: usize = 500;
 
 #[derive(Default)]
-pub struct AppliedCommits(Mutex<State>);
+pub(crate) struct AppliedCommits(Mutex<State>);
 
 #[derive(Default)]
 struct State {
@@ -43,7 +43,7 @@ struct Applying {
 
 impl AppliedCommits {
     /// Notes the end of a sync, and the tasks that it queues.
-    pub fn synced(&self, source: &SourceName, loaded: &Arc<LoadedCommit>, tasks: &[Task]) {
+    pub(crate) fn synced(&self, source: &SourceName, loaded: &Arc<LoadedCommit>, tasks: &[Task]) {
         let State { syncs, sources } = &mut *self.0.lock();
         *syncs += 1;
         let applying = sources.entry(source.clone()).or_default();
@@ -53,12 +53,12 @@ impl AppliedCommits {
     }
 
     /// The number of ended syncs at the beginning of a pass, for [`Self::passed`].
-    pub fn begin(&self) -> u64 {
+    pub(crate) fn begin(&self) -> u64 {
         self.0.lock().syncs
     }
 
     /// Notes a pass over an agent. Returns the sources that were waiting for this agent only.
-    pub fn passed(&self, agent: &AgentKey, began: u64) -> Vec<SourceName> {
+    pub(crate) fn passed(&self, agent: &AgentKey, began: u64) -> Vec<SourceName> {
         let mut state = self.0.lock();
         let is_last = |applying: &mut Applying| {
             let counts = applying.waiting.get(agent).is_some_and(|sync| *sync <= began);
@@ -68,18 +68,18 @@ impl AppliedCommits {
     }
 
     /// `None`: nothing is known since the start, so the record on the branch stays.
-    pub fn record(&self, source: &SourceName) -> Option<SourceRecord> {
+    pub(crate) fn record(&self, source: &SourceName) -> Option<SourceRecord> {
         self.0.lock().sources.get(source)?.record.clone()
     }
 
-    pub fn clear(&self) {
+    pub(crate) fn clear(&self) {
         self.0.lock().sources.clear();
     }
 }
 
 impl Controller {
     /// Updates the record of a source. Returns the task that writes it, if it has changed.
-    pub fn update_record(&self, source: &Source) -> Option<(Task, Timestamp)> {
+    pub(crate) fn update_record(&self, source: &Source) -> Option<(Task, Timestamp)> {
         source.options.status.as_ref()?;
         let refused = source.remote.refused();
         let mut state = self.status.applied.0.lock();
@@ -99,7 +99,7 @@ impl Controller {
     }
 }
 
-pub fn record_of(source: &Source, loaded: Option<&LoadedCommit>) -> SourceRecord {
+pub(crate) fn record_of(source: &Source, loaded: Option<&LoadedCommit>) -> SourceRecord {
     let refused = loaded.into_iter().flat_map(|loaded| {
         source.unapplied_manifests(loaded).into_iter().enumerate().map(move |(index, key)| {
             let why = (index < MAX_NAMED).then(|| source.why_unapplied(loaded, &key)).flatten();

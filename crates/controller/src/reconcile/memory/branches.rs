@@ -26,7 +26,7 @@ const FIRST_PASS_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
 const FIRST_PASS_POLL: SignedDuration = SignedDuration::from_secs(1);
 
 /// The status branches of all sources. If several sources share a branch, one of them writes it.
-pub struct StatusBranches {
+pub(crate) struct StatusBranches {
     /// For each source, the source that writes its status branch.
     writers: BTreeMap<SourceName, SourceName>,
     state: Mutex<State>,
@@ -67,13 +67,13 @@ struct Branch {
 }
 
 /// A pass that writes a status branch. After [`StatusBranches::start_over`] it has no effect here.
-pub struct StatusPass {
+pub(crate) struct StatusPass {
     writer: SourceName,
     term: u64,
 }
 
 /// Which files have to be compared with the branch.
-pub enum ComparedFiles {
+pub(crate) enum ComparedFiles {
     /// All files.
     Everything { left: BTreeSet<TreePath> },
     /// The files of changed agents, and the statuses of agents that left.
@@ -83,7 +83,7 @@ pub enum ComparedFiles {
 impl StatusBranches {
     /// Chooses the writer of each branch: the first source that follows a branch, because its
     /// credentials allow a push.
-    pub fn new(sources: &[Arc<Source>]) -> Self {
+    pub(crate) fn new(sources: &[Arc<Source>]) -> Self {
         let writer = |source: &Arc<Source>| {
             let shares = |other: &&Arc<Source>| other.shares_status_with(source);
             let can_push = |other: &&Arc<Source>| shares(other) && other.options.branch.is_some();
@@ -94,23 +94,23 @@ impl StatusBranches {
     }
 
     /// The source that writes the status branch of `source`.
-    pub fn writer_of<'a>(&'a self, source: &'a SourceName) -> &'a SourceName {
+    pub(crate) fn writer_of<'a>(&'a self, source: &'a SourceName) -> &'a SourceName {
         self.writers.get(source).unwrap_or(source)
     }
 
     /// The sources whose status branch `writer` writes.
-    pub fn written_by(&self, writer: &SourceName) -> BTreeSet<SourceName> {
+    pub(crate) fn written_by(&self, writer: &SourceName) -> BTreeSet<SourceName> {
         self.writers.iter().filter(|(_, other)| *other == writer).map(|(source, _)| source.clone()).collect()
     }
 
     /// The sources that write a status branch.
-    pub fn writers(&self) -> BTreeSet<SourceName> {
+    pub(crate) fn writers(&self) -> BTreeSet<SourceName> {
         self.writers.values().cloned().collect()
     }
 
     /// Who writes the status branch of a source next, and when. `None`: the source has none, or a
     /// retry is queued already.
-    pub fn next_write(&self, source: &Source, now: Timestamp) -> Option<(SourceName, Timestamp)> {
+    pub(crate) fn next_write(&self, source: &Source, now: Timestamp) -> Option<(SourceName, Timestamp)> {
         let (_, interval) = source.options.status.as_ref()?;
         let writer = self.writer_of(&source.options.name);
         let state = self.state.lock();
@@ -124,36 +124,36 @@ impl StatusBranches {
     }
 
     /// Removes the status of an agent that was deleted, or does not belong to `source` any more.
-    pub fn agent_left(&self, source: &SourceName, agent: &AgentKey) {
+    pub(crate) fn agent_left(&self, source: &SourceName, agent: &AgentKey) {
         if let Some(branch) = self.state.lock().branches.get_mut(self.writer_of(source)) {
             branch.left.insert(status_path(agent));
         }
     }
 
     /// Forgets all branches, because another leader may have written to them.
-    pub fn start_over(&self) {
+    pub(crate) fn start_over(&self) {
         let mut state = self.state.lock();
         state.term += 1;
         state.branches.clear();
     }
 
-    pub fn begin(&self, writer: &SourceName) -> StatusPass {
+    pub(crate) fn begin(&self, writer: &SourceName) -> StatusPass {
         StatusPass { writer: writer.clone(), term: self.state.lock().term }
     }
 
     /// When the branch may be written next, if that is not now.
-    pub fn too_early(&self, pass: &StatusPass, interval: SignedDuration, now: Timestamp) -> Option<Timestamp> {
+    pub(crate) fn too_early(&self, pass: &StatusPass, interval: SignedDuration, now: Timestamp) -> Option<Timestamp> {
         // If the clock was set back, the time of the last commit can be in the future.
         let last = self.with(pass, |branch| branch.written_at).flatten().filter(|last| *last <= now)?;
         last.saturating_add(interval).ok().filter(|due| *due > now)
     }
 
-    pub fn knows_all_agents(&self, pass: &StatusPass) -> bool {
+    pub(crate) fn knows_all_agents(&self, pass: &StatusPass) -> bool {
         self.with(pass, |branch| branch.knows_all_agents) == Some(true)
     }
 
     /// Notes that all agents had a pass. Now the next commit finds the statuses of deleted agents.
-    pub fn found_all_agents(&self, pass: &StatusPass) {
+    pub(crate) fn found_all_agents(&self, pass: &StatusPass) {
         self.with(pass, |branch| {
             branch.knows_all_agents = true;
             // So that the branch is read again, and all files are compared.
@@ -163,7 +163,7 @@ impl StatusBranches {
 
     /// When to check again, so that the first commit after a start has a confirmed status of each
     /// agent. `None`: all have one, or the time is over.
-    pub fn wait_for_agents(
+    pub(crate) fn wait_for_agents(
         &self,
         pass: &StatusPass,
         are_confirmed: impl FnOnce() -> bool,
@@ -185,18 +185,18 @@ impl StatusBranches {
     }
 
     /// Whether the first commit to the status branch of `source` is still waiting for agents.
-    pub fn is_waiting(&self, source: &SourceName) -> bool {
+    pub(crate) fn is_waiting(&self, source: &SourceName) -> bool {
         self.state.lock().branches.get(self.writer_of(source)).is_some_and(|branch| branch.is_waiting)
     }
 
     /// Stores the tip of the branch. `None`: it does not exist.
-    pub fn fetched(&self, pass: &StatusPass, tip: Option<&CommitSha>) {
+    pub(crate) fn fetched(&self, pass: &StatusPass, tip: Option<&CommitSha>) {
         self.with(pass, |branch| branch.fetched = Some(tip.cloned()));
     }
 
     /// The newest known commit with the status of an agent. `Some(None)`: no commit has it. `None`:
     /// the branch was not fetched yet.
-    pub fn commit_with(&self, pass: &StatusPass, agent: &AgentKey) -> Option<Option<CommitSha>> {
+    pub(crate) fn commit_with(&self, pass: &StatusPass, agent: &AgentKey) -> Option<Option<CommitSha>> {
         let find = |branch: &mut Branch| {
             if branch.left.contains(&status_path(agent)) { Some(None) } else { branch.fetched.clone() }
         };
@@ -204,12 +204,12 @@ impl StatusBranches {
     }
 
     /// Whether the branch is known to be at `tip`.
-    pub fn is_at(&self, pass: &StatusPass, tip: &CommitSha) -> bool {
+    pub(crate) fn is_at(&self, pass: &StatusPass, tip: &CommitSha) -> bool {
         self.with(pass, |branch| branch.tip.as_ref() == Some(tip)) == Some(true)
     }
 
     /// Stores what the branch contains at `tip`. `None`: it does not exist.
-    pub fn read(&self, pass: &StatusPass, tip: Option<&CommitSha>, contents: &BTreeMap<TreePath, Vec<u8>>) {
+    pub(crate) fn read(&self, pass: &StatusPass, tip: Option<&CommitSha>, contents: &BTreeMap<TreePath, Vec<u8>>) {
         let files = digests(contents);
         self.with(pass, |branch| {
             branch.tip = tip.cloned();
@@ -220,7 +220,7 @@ impl StatusBranches {
 
     /// Sets which agents have a status although they do not exist. The statuses of others that had
     /// one are removed.
-    pub fn set_missing<'a>(&self, pass: &StatusPass, agents: impl Iterator<Item = &'a AgentKey>) {
+    pub(crate) fn set_missing<'a>(&self, pass: &StatusPass, agents: impl Iterator<Item = &'a AgentKey>) {
         let missing: BTreeSet<AgentKey> = agents.cloned().collect();
         self.with(pass, |branch| {
             let before = std::mem::replace(&mut branch.missing, missing);
@@ -229,19 +229,19 @@ impl StatusBranches {
     }
 
     /// The agents that have a status although they do not exist.
-    pub fn missing(&self, pass: &StatusPass) -> BTreeSet<AgentKey> {
+    pub(crate) fn missing(&self, pass: &StatusPass) -> BTreeSet<AgentKey> {
         self.with(pass, |branch| branch.missing.clone()).unwrap_or_default()
     }
 
     /// Whether the branch shows agents that do not exist.
-    pub fn has_missing(&self, source: &SourceName) -> bool {
+    pub(crate) fn has_missing(&self, source: &SourceName) -> bool {
         let state = self.state.lock();
         state.branches.get(self.writer_of(source)).is_some_and(|branch| !branch.missing.is_empty())
     }
 
     /// Begins a commit. If it fails, the next one compares everything. `None`: `start_over` was
     /// called since the pass began.
-    pub fn begin_commit(&self, pass: &StatusPass) -> Option<ComparedFiles> {
+    pub(crate) fn begin_commit(&self, pass: &StatusPass) -> Option<ComparedFiles> {
         self.with(pass, |branch| {
             let left = std::mem::take(&mut branch.left);
             if std::mem::take(&mut branch.is_current) {
@@ -253,7 +253,7 @@ impl StatusBranches {
     }
 
     /// The changes that bring `new` to the branch.
-    pub fn edits(
+    pub(crate) fn edits(
         &self,
         pass: &StatusPass,
         extent: &ComparedFiles,
@@ -275,7 +275,7 @@ impl StatusBranches {
 
     /// The paths of the source records on the branch that belong to none of `sources`. Their
     /// sources were removed or renamed.
-    pub fn other_records(&self, pass: &StatusPass, sources: &BTreeSet<SourceName>) -> Vec<TreePath> {
+    pub(crate) fn other_records(&self, pass: &StatusPass, sources: &BTreeSet<SourceName>) -> Vec<TreePath> {
         let others = |branch: &mut Branch| {
             let after = branch.files.range(TreePath::new(SOURCES)..).map(|(path, _)| path);
             let all = after.take_while(|path| path.as_str().starts_with(SOURCES));
@@ -285,7 +285,7 @@ impl StatusBranches {
     }
 
     /// Stores a commit: the `new` files of these agents, without the deleted ones.
-    pub fn committed(
+    pub(crate) fn committed(
         &self,
         pass: &StatusPass,
         tip: Option<&CommitSha>,
@@ -307,21 +307,21 @@ impl StatusBranches {
         });
     }
 
-    pub fn succeeded(&self, pass: &StatusPass, now: Timestamp) {
+    pub(crate) fn succeeded(&self, pass: &StatusPass, now: Timestamp) {
         self.with(pass, |branch| (branch.written_at, branch.has_failed) = (Some(now), false));
     }
 
     /// Whether it is time to read the records of the other clusters.
-    pub fn must_find_rivals(&self, pass: &StatusPass, now: Timestamp) -> bool {
+    pub(crate) fn must_find_rivals(&self, pass: &StatusPass, now: Timestamp) -> bool {
         let is_due = |last: Timestamp| now.duration_since(last).abs() >= RIVALS_INTERVAL;
         self.with(pass, |branch| branch.rivals_found_at.is_none_or(is_due)) == Some(true)
     }
 
-    pub fn found_rivals(&self, pass: &StatusPass, now: Timestamp) {
+    pub(crate) fn found_rivals(&self, pass: &StatusPass, now: Timestamp) {
         self.with(pass, |branch| branch.rivals_found_at = Some(now));
     }
 
-    pub fn failed(&self, pass: &StatusPass) {
+    pub(crate) fn failed(&self, pass: &StatusPass) {
         // `written_at` stays. Otherwise an early retry would seem to succeed, and reset the delay.
         self.with(pass, |branch| branch.has_failed = true);
     }

@@ -10,8 +10,8 @@ use serin_report::status_branch::DashboardRank;
 
 /// A compressed [`AgentStatus`], with uncompressed copies of the frequently read fields.
 #[derive(PartialEq, Eq)]
-pub struct CachedStatus {
-    pub agent: AgentKey,
+pub(crate) struct CachedStatus {
+    pub(crate) agent: AgentKey,
     pub(super) config_commit: Option<CommitSha>,
     /// Whether it says that the manifest is not applied.
     pub(super) shows_sync_problem: bool,
@@ -21,7 +21,7 @@ pub struct CachedStatus {
 
 impl CachedStatus {
     /// Shared, so that a commit of all statuses needs no copy of them.
-    pub fn new(status: &AgentStatus) -> Arc<Self> {
+    pub(crate) fn new(status: &AgentStatus) -> Arc<Self> {
         let synced = ConditionType::Synced.to_string();
         Arc::new(Self {
             agent: status.agent.clone(),
@@ -32,7 +32,7 @@ impl CachedStatus {
         })
     }
 
-    pub fn unpack(&self) -> AgentStatus {
+    pub(crate) fn unpack(&self) -> AgentStatus {
         self.whole.unpack()
     }
 }

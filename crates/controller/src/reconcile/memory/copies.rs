@@ -10,7 +10,7 @@ use serin_base::ids::AgentKey;
 use serin_base::object::ObjectKey;
 
 #[derive(Default)]
-pub struct CopyUsers(Mutex<Tables>);
+pub(crate) struct CopyUsers(Mutex<Tables>);
 
 #[derive(Default)]
 struct Tables {
@@ -21,7 +21,7 @@ struct Tables {
 
 impl CopyUsers {
     /// Notes that an agent needs these copies too.
-    pub fn hold(&self, agent: &AgentKey, copies: impl IntoIterator<Item = ObjectKey>) {
+    pub(crate) fn hold(&self, agent: &AgentKey, copies: impl IntoIterator<Item = ObjectKey>) {
         let Tables { by_agent, counts } = &mut *self.0.lock();
         for copy in copies {
             if by_agent.entry(agent.clone()).or_default().insert(copy.clone()) {
@@ -31,7 +31,7 @@ impl CopyUsers {
     }
 
     /// Notes that an agent needs no other copies than these. Returns those that nobody needs now.
-    pub fn release(&self, agent: &AgentKey, needed: &BTreeSet<ObjectKey>) -> Vec<ObjectKey> {
+    pub(crate) fn release(&self, agent: &AgentKey, needed: &BTreeSet<ObjectKey>) -> Vec<ObjectKey> {
         let Tables { by_agent, counts } = &mut *self.0.lock();
         let held = by_agent.remove(agent).unwrap_or_default();
         let (kept, mut released): (BTreeSet<_>, BTreeSet<_>) = held.into_iter().partition(|it| needed.contains(it));
@@ -44,11 +44,11 @@ impl CopyUsers {
         released.into_iter().collect()
     }
 
-    pub fn is_held(&self, copy: &ObjectKey) -> bool {
+    pub(crate) fn is_held(&self, copy: &ObjectKey) -> bool {
         self.0.lock().counts.contains_key(copy)
     }
 
-    pub fn clear(&self) {
+    pub(crate) fn clear(&self) {
         *self.0.lock() = Tables::default();
     }
 }

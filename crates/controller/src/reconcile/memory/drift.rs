@@ -14,11 +14,11 @@ const EVENT_INTERVAL: SignedDuration = SignedDuration::from_mins(1);
 
 /// The last message about each agent, and about each object without one.
 #[derive(Default)]
-pub struct RecentDrift(Mutex<BTreeMap<ObjectKey, (String, Timestamp)>>);
+pub(crate) struct RecentDrift(Mutex<BTreeMap<ObjectKey, (String, Timestamp)>>);
 
 impl RecentDrift {
     /// Returns whether it needs an Event.
-    pub fn add(&self, about: ObjectKey, message: &str, now: Timestamp) -> bool {
+    pub(crate) fn add(&self, about: ObjectKey, message: &str, now: Timestamp) -> bool {
         let mut all = self.0.lock();
         all.retain(|_, (_, at)| elapsed(*at, now) < SHOWN_FOR);
         let is_new = all.get(&about).is_none_or(|(last, at)| last != message || elapsed(*at, now) >= EVENT_INTERVAL);
@@ -26,11 +26,11 @@ impl RecentDrift {
         is_new
     }
 
-    pub fn forget(&self, about: &ObjectKey) {
+    pub(crate) fn forget(&self, about: &ObjectKey) {
         self.0.lock().remove(about);
     }
 
-    pub fn of(&self, about: &ObjectKey, now: Timestamp) -> Option<String> {
+    pub(crate) fn of(&self, about: &ObjectKey, now: Timestamp) -> Option<String> {
         self.0.lock().get(about).filter(|(_, at)| elapsed(*at, now) < SHOWN_FOR).map(|(message, _)| message.clone())
     }
 }

@@ -10,7 +10,7 @@ use crate::reconcile::all_of;
 use serin_base::object::{Kind, Object, ObjectKey};
 use serin_cluster::{ClusterError, ClusterReader, one_or_all};
 
-pub trait ObjectIndex: Default {
+pub(crate) trait ObjectIndex: Default {
     fn insert(&mut self, object: Arc<Object>);
     fn remove(&mut self, key: &ObjectKey);
 }
@@ -19,7 +19,7 @@ pub trait ObjectIndex: Default {
 type IndexScope = (Kind, String);
 
 #[derive(Default)]
-pub struct IndexCache<I>(Mutex<BTreeMap<IndexScope, Arc<CachedIndex<I>>>>);
+pub(crate) struct IndexCache<I>(Mutex<BTreeMap<IndexScope, Arc<CachedIndex<I>>>>);
 
 #[derive(Default)]
 struct CachedIndex<I> {
@@ -31,7 +31,7 @@ struct CachedIndex<I> {
 
 impl<I: ObjectIndex> IndexCache<I> {
     /// Reads the objects that have changed, and then runs a `query` on the index.
-    pub async fn read<T>(
+    pub(crate) async fn read<T>(
         &self,
         reader: &dyn ClusterReader,
         kind: &Kind,
@@ -55,11 +55,11 @@ impl<I: ObjectIndex> IndexCache<I> {
     }
 
     /// Whether a pass has read this kind in a namespace.
-    pub fn has(&self, kind: &Kind, namespace: &str) -> bool {
+    pub(crate) fn has(&self, kind: &Kind, namespace: &str) -> bool {
         self.0.lock().contains_key(&(kind.clone(), namespace.to_owned()))
     }
 
-    pub fn invalidate(&self, changed: &ObjectKey) {
+    pub(crate) fn invalidate(&self, changed: &ObjectKey) {
         let all = self.0.lock();
         for namespace in [changed.namespace.clone(), String::new()] {
             if let Some(cached) = all.get(&(changed.kind.clone(), namespace)) {
@@ -68,7 +68,7 @@ impl<I: ObjectIndex> IndexCache<I> {
         }
     }
 
-    pub fn clear(&self) {
+    pub(crate) fn clear(&self) {
         self.0.lock().clear();
     }
 }

@@ -1,14 +1,14 @@
 //! State that the tasks share between their passes. It can be lost at any time.
 
-pub mod agent_cache;
-pub mod applied;
-pub mod branches;
-pub mod cached_status;
-pub mod copies;
+pub(crate) mod agent_cache;
+pub(crate) mod applied;
+pub(crate) mod branches;
+pub(crate) mod cached_status;
+pub(crate) mod copies;
 mod drift;
-pub mod index_cache;
+pub(crate) mod index_cache;
 pub mod reference_index;
-pub mod synced_tools;
+pub(crate) mod synced_tools;
 
 use std::sync::Arc;
 

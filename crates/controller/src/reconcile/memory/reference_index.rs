@@ -40,7 +40,7 @@ pub enum Referent {
 
 /// The references of all agents.
 #[derive(Default)]
-pub struct ReferenceIndex(Mutex<Tables>);
+pub(crate) struct ReferenceIndex(Mutex<Tables>);
 
 #[derive(Default)]
 struct Tables {
@@ -59,7 +59,7 @@ impl Tables {
 impl ReferenceIndex {
     /// Replaces the references of an agent. Returns whether any is new. Earlier changes of a new
     /// reference's target have not woken the agent.
-    pub fn replace(&self, agent: &AgentKey, referents: BTreeSet<Referent>) -> bool {
+    pub(crate) fn replace(&self, agent: &AgentKey, referents: BTreeSet<Referent>) -> bool {
         let mut tables = self.0.lock();
         let before = tables.by_agent.remove(agent).unwrap_or_default();
         let shared = |referent: Referent| before.get(&referent).cloned().unwrap_or_else(|| Arc::new(referent));
@@ -79,7 +79,7 @@ impl ReferenceIndex {
     }
 
     /// Adds references of an agent, until the next [`Self::replace`].
-    pub fn add(&self, agent: &AgentKey, referents: impl Iterator<Item = Referent>) {
+    pub(crate) fn add(&self, agent: &AgentKey, referents: impl Iterator<Item = Referent>) {
         for new in referents.map(Arc::new) {
             let mut tables = self.0.lock();
             tables.by_referent.insert((Arc::clone(&new), agent.clone()));
@@ -88,17 +88,17 @@ impl ReferenceIndex {
     }
 
     /// Removes a deleted agent.
-    pub fn remove(&self, agent: &AgentKey) {
+    pub(crate) fn remove(&self, agent: &AgentKey) {
         let _has_new = self.replace(agent, BTreeSet::new());
     }
 
     /// Forgets all agents, until their next pass.
-    pub fn clear(&self) {
+    pub(crate) fn clear(&self) {
         *self.0.lock() = Tables::default();
     }
 
     /// Filters `agents` for the agents that refer to one of `objects`, or that had no pass yet.
-    pub fn possible_users(&self, agents: Vec<AgentKey>, objects: &[&ObjectKey]) -> Vec<AgentKey> {
+    pub(crate) fn possible_users(&self, agents: Vec<AgentKey>, objects: &[&ObjectKey]) -> Vec<AgentKey> {
         let tables = self.0.lock();
         let users = objects.iter().flat_map(|object| tables.agents_of(Referent::Object((*object).clone())));
         let users: BTreeSet<&AgentKey> = users.collect();
@@ -106,26 +106,26 @@ impl ReferenceIndex {
     }
 
     /// Whether a pass over the agent has begun.
-    pub fn has(&self, agent: &AgentKey) -> bool {
+    pub(crate) fn has(&self, agent: &AgentKey) -> bool {
         self.0.lock().by_agent.contains_key(agent)
     }
 
     /// The agents for which a pass has begun.
-    pub fn agents(&self) -> Vec<AgentKey> {
+    pub(crate) fn agents(&self) -> Vec<AgentKey> {
         self.0.lock().by_agent.keys().cloned().collect()
     }
 
     /// The agents that refer to an object.
-    pub fn to_object(&self, object: &ObjectKey) -> BTreeSet<AgentKey> {
+    pub(crate) fn to_object(&self, object: &ObjectKey) -> BTreeSet<AgentKey> {
         self.to(&Referent::Object(object.clone()))
     }
 
     /// The agents that refer to a pack by its name.
-    pub fn to_pack(&self, namespace: &str, name: &str) -> BTreeSet<AgentKey> {
+    pub(crate) fn to_pack(&self, namespace: &str, name: &str) -> BTreeSet<AgentKey> {
         self.to(&Referent::Pack(namespace.to_owned(), name.to_owned()))
     }
 
-    pub fn to(&self, referent: &Referent) -> BTreeSet<AgentKey> {
+    pub(crate) fn to(&self, referent: &Referent) -> BTreeSet<AgentKey> {
         self.0.lock().agents_of(referent.clone()).cloned().collect()
     }
 }
@@ -134,18 +134,18 @@ impl ReferenceIndex {
 #[derive(Debug, Default)]
 pub struct AgentReferences {
     /// `spec.packName` of packs in the agent's namespace.
-    pub packs: BTreeSet<String>,
-    pub providers: BTreeSet<ObjectKey>,
-    pub tool_registries: BTreeSet<ObjectKey>,
-    pub analyses: BTreeSet<ObjectKey>,
+    pub(crate) packs: BTreeSet<String>,
+    pub(crate) providers: BTreeSet<ObjectKey>,
+    pub(crate) tool_registries: BTreeSet<ObjectKey>,
+    pub(crate) analyses: BTreeSet<ObjectKey>,
     /// Other agents that this one calls.
-    pub peers: BTreeSet<ObjectKey>,
+    pub(crate) peers: BTreeSet<ObjectKey>,
     /// Routes of the user, and the objects that belong to them.
-    pub routes: BTreeSet<ObjectKey>,
+    pub(crate) routes: BTreeSet<ObjectKey>,
     /// The copies that its pods read instead of objects from git.
-    pub copies: BTreeSet<ObjectKey>,
+    pub(crate) copies: BTreeSet<ObjectKey>,
     /// The objects of its `workloadRef`.
-    pub workload: BTreeSet<ObjectKey>,
+    pub(crate) workload: BTreeSet<ObjectKey>,
 }
 
 impl AgentReferences {
@@ -198,7 +198,7 @@ impl AgentReferences {
 
 /// The keys of [`workload_objects`]. While the agent is being deleted, also the keys of the
 /// ConfigMaps that its pods read.
-pub fn workload_keys(agent: &Object) -> Vec<ObjectKey> {
+pub(crate) fn workload_keys(agent: &Object) -> Vec<ObjectKey> {
     let content = if adopts_objects(agent) && agent.is_terminating() { VersionContent::of(agent) } else { None };
     let config_maps = content.unwrap_or_default().items.into_iter().map(|item| item.key());
     workload_objects(agent).iter().map(Object::key).chain(config_maps).collect()

@@ -10,7 +10,7 @@ use serin_base::object::{EventRecord, EventType, Object, ObjectKey};
 
 impl Controller {
     /// Records an Event for each of the `agents`, and without any for the `changed` object.
-    pub async fn report_drift(
+    pub(crate) async fn report_drift(
         &self,
         leading: &Leading,
         changed: &Object,

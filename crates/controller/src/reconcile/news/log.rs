@@ -49,7 +49,12 @@ fn log_fact(agent: &AgentKey, fact: &Fact, report: &RolloutReport, metrics: &Met
 }
 
 /// Logs what has changed since the previous evaluation, whose report is `before`.
-pub fn log_changes(agent: &AgentKey, before: Option<&RolloutReport>, evaluation: &Evaluation, metrics: &Metrics) {
+pub(crate) fn log_changes(
+    agent: &AgentKey,
+    before: Option<&RolloutReport>,
+    evaluation: &Evaluation,
+    metrics: &Metrics,
+) {
     let report = &evaluation.report;
     let message = &report.message;
     let has_new_message = before.is_none_or(|before| before.message != *message);

@@ -22,7 +22,7 @@ pub struct Sources {
 }
 
 impl Sources {
-    pub fn new(in_order: Vec<Arc<Source>>) -> Self {
+    pub(crate) fn new(in_order: Vec<Arc<Source>>) -> Self {
         let by_name = in_order.iter().map(|source| (source.options.name.clone(), Arc::clone(source))).collect();
         Self { by_name, in_order, left_behind: Mutex::default() }
     }
@@ -37,12 +37,12 @@ impl Sources {
     }
 
     /// What each source contains now.
-    pub fn current_views(&self) -> Views<'_> {
+    pub(crate) fn current_views(&self) -> Views<'_> {
         Views(self.in_order.iter().map(|source| View::of(source)).collect())
     }
 
     /// What each source contains, for a sync of `about` to `commit`.
-    pub fn views(&self, about: &Source, commit: &CommitSha) -> Views<'_> {
+    pub(crate) fn views(&self, about: &Source, commit: &CommitSha) -> Views<'_> {
         let view = |source| {
             let view = View::of(source);
             let is_elsewhere = view.loaded.as_ref().is_some_and(|loaded| loaded.commit != *commit);
@@ -53,7 +53,7 @@ impl Sources {
 
     /// The source that owns an agent and contains its manifest. If several sources contain it, the
     /// tracking annotation of the `live` agent decides.
-    pub fn managing(&self, agent: &AgentKey, live: Option<&Object>) -> Option<(Arc<Source>, Arc<LoadedCommit>)> {
+    pub(crate) fn managing(&self, agent: &AgentKey, live: Option<&Object>) -> Option<(Arc<Source>, Arc<LoadedCommit>)> {
         let key = ObjectKey::agent(agent);
         let mut candidates = self.containing(&key);
         if candidates.is_empty() || self.by_name.len() == 1 {
@@ -73,21 +73,21 @@ impl Sources {
     }
 
     /// The source that owns a live object, by its tracking annotation.
-    pub fn owner_of(&self, live: &Object) -> Option<&Arc<Source>> {
+    pub(crate) fn owner_of(&self, live: &Object) -> Option<&Arc<Source>> {
         let owner = tracked_by(live)?;
         self.iter().find(|source| source.options.name.as_str() == owner)
     }
 
     /// Whether a live object was applied from git, and no source contains its manifest any more.
     /// `None`: its source is not loaded yet.
-    pub fn is_deleted_in_git(&self, live: &Object) -> Option<bool> {
+    pub(crate) fn is_deleted_in_git(&self, live: &Object) -> Option<bool> {
         let Some(owner) = self.owner_of(live) else { return Some(false) };
         owner.loaded().map(|_| self.containing(&live.key()).is_empty())
     }
 
     /// A source that may own an object without a tracking annotation, because it is not loaded yet.
     /// Somebody may have removed the annotation.
-    pub fn possible_owner_of(&self, live: &Object) -> Option<&Arc<Source>> {
+    pub(crate) fn possible_owner_of(&self, live: &Object) -> Option<&Arc<Source>> {
         self.iter().find(|source| tracked_by(live).is_none() && source.loaded().is_none())
     }
 
@@ -96,7 +96,7 @@ impl Sources {
     ///
     /// Without a manifest, anybody may have created the agent. So the first tenant of the namespace
     /// writes for it. Otherwise an agent would get the rights of Serin if its manifest is deleted.
-    pub fn user_for(&self, agent: &AgentKey, source: Option<&Source>) -> Option<String> {
+    pub(crate) fn user_for(&self, agent: &AgentKey, source: Option<&Source>) -> Option<String> {
         let writer = |source: &Source| source.options.writer(&agent.namespace);
         match source {
             Some(source) => writer(source),
@@ -112,7 +112,7 @@ impl Sources {
     /// Whether an agent that is not in git may run in a namespace. In the namespaces of Kubernetes
     /// and of Serin, its pods could mount Secrets with which they could take over the cluster. So
     /// the settings of a source must name such a namespace.
-    pub fn allows_by_hand(&self, namespace: &str) -> bool {
+    pub(crate) fn allows_by_hand(&self, namespace: &str) -> bool {
         self.iter().any(|source| {
             let rules = &source.options.rules;
             let usual = Rules { own_namespace: rules.own_namespace.clone(), ..Rules::default() };
@@ -121,19 +121,19 @@ impl Sources {
     }
 
     /// Whether an object belongs to a source that is not in the settings. Serin does not change it.
-    pub fn is_foreign(&self, live: &Object) -> bool {
+    pub(crate) fn is_foreign(&self, live: &Object) -> bool {
         tracked_by(live).is_some() && self.owner_of(live).is_none()
     }
 
     /// The other sources that skipped objects in their last sync because of another source. They
     /// have to sync again when `source` changes.
-    pub fn affected_by(&self, source: &SourceName) -> impl Iterator<Item = SourceName> {
+    pub(crate) fn affected_by(&self, source: &SourceName) -> impl Iterator<Item = SourceName> {
         let others = self.iter().filter(move |other| other.options.name != *source && other.unapplied.is_contested());
         others.map(|other| other.options.name.clone())
     }
 
     /// Other sources of the same branch that have not loaded `commit` yet.
-    pub fn siblings_behind(&self, source: &Source, commit: &CommitSha) -> impl Iterator<Item = SourceName> {
+    pub(crate) fn siblings_behind(&self, source: &Source, commit: &CommitSha) -> impl Iterator<Item = SourceName> {
         let is_behind = |other: &&Arc<Source>| {
             other.is_sibling_of(source) && other.loaded().is_some_and(|loaded| loaded.commit != *commit)
         };
@@ -141,7 +141,7 @@ impl Sources {
     }
 
     /// Remembers objects of sources that were removed from the settings. Returns what has changed.
-    pub fn set_left_behind(
+    pub(crate) fn set_left_behind(
         &self,
         mut left: BTreeMap<String, BTreeSet<ObjectKey>>,
     ) -> BTreeMap<String, BTreeSet<ObjectKey>> {
@@ -153,7 +153,7 @@ impl Sources {
 }
 
 /// A snapshot of all sources, in the order of the settings.
-pub struct Views<'a>(Vec<View<'a>>);
+pub(crate) struct Views<'a>(Vec<View<'a>>);
 
 struct View<'a> {
     source: &'a Source,
@@ -163,7 +163,7 @@ struct View<'a> {
 
 impl Views<'_> {
     /// The input for [`plan_sync`](serin_manifest::apply::plan_sync).
-    pub fn source_views(&self) -> SourceViews<'_> {
+    pub(crate) fn source_views(&self) -> SourceViews<'_> {
         SourceViews(self.0.iter().map(View::source_view).collect())
     }
 }

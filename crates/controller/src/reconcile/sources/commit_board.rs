@@ -13,50 +13,50 @@ use serin_git::host::{CommitState, CommitStatus};
 const MAX_ENDED: usize = 20;
 
 /// A rollout, the commit that has started it if that is known, and where it stands.
-pub type KnownRollout = (RolloutId, Option<CommitSha>, RolloutLine);
+pub(crate) type KnownRollout = (RolloutId, Option<CommitSha>, RolloutLine);
 
 #[derive(Default)]
-pub struct CommitBoard(pub Mutex<BoardState>);
+pub(crate) struct CommitBoard(pub(crate) Mutex<BoardState>);
 
 #[derive(Default)]
-pub struct BoardState {
-    pub rows: BTreeMap<(AgentKey, RolloutId), BoardRow>,
-    pub posted: BTreeMap<CommitSha, PostedCommit>,
+pub(crate) struct BoardState {
+    pub(crate) rows: BTreeMap<(AgentKey, RolloutId), BoardRow>,
+    pub(crate) posted: BTreeMap<CommitSha, PostedCommit>,
     /// The id of the comment of each pull request.
-    pub comments: BTreeMap<u64, u64>,
+    pub(crate) comments: BTreeMap<u64, u64>,
     /// The commits whose rows have changed, in that order.
-    pub changed: Vec<CommitSha>,
+    pub(crate) changed: Vec<CommitSha>,
     /// The commits whose rollouts have ended, oldest first.
     ended: Vec<CommitSha>,
 }
 
-pub struct BoardRow {
-    pub commit: Option<CommitSha>,
-    pub line: RolloutLine,
+pub(crate) struct BoardRow {
+    pub(crate) commit: Option<CommitSha>,
+    pub(crate) line: RolloutLine,
     /// Whether the status branch was searched for its commit.
-    pub is_searched: bool,
+    pub(crate) is_searched: bool,
     /// Whether the state of the agent waits for its delivery.
-    pub is_owed: bool,
+    pub(crate) is_owed: bool,
 }
 
 #[derive(Clone, Default)]
-pub struct PostedCommit {
-    pub status: Option<CommitStatus>,
+pub(crate) struct PostedCommit {
+    pub(crate) status: Option<CommitStatus>,
     /// How many statuses it has got.
-    pub statuses: usize,
+    pub(crate) statuses: usize,
     /// Its pull request, once the host was asked.
-    pub request: Option<Option<u64>>,
-    pub comment: String,
+    pub(crate) request: Option<Option<u64>>,
+    pub(crate) comment: String,
 }
 
 impl CommitBoard {
-    pub fn clear(&self) {
+    pub(crate) fn clear(&self) {
         *self.0.lock() = BoardState::default();
     }
 
     /// Sets the rollouts of an agent: those with an undelivered outcome, and the one in progress.
     /// Returns whether there is something to deliver.
-    pub fn update(&self, agent: &AgentKey, ended: Vec<KnownRollout>, active: Option<KnownRollout>) -> bool {
+    pub(crate) fn update(&self, agent: &AgentKey, ended: Vec<KnownRollout>, active: Option<KnownRollout>) -> bool {
         let mut state = self.0.lock();
         let own = state.rows.range((agent.clone(), RolloutId::new(""))..).take_while(|((other, _), _)| other == agent);
         let is_gone = |id: &RolloutId| ended.iter().chain(&active).all(|(other, ..)| other != id);
@@ -71,7 +71,7 @@ impl CommitBoard {
 
 impl BoardState {
     /// Returns whether anything has changed. A rollout that has ended never returns to `Pending`.
-    pub fn set(&mut self, agent: &AgentKey, (id, commit, mut line): KnownRollout, is_owed: bool) -> bool {
+    pub(crate) fn set(&mut self, agent: &AgentKey, (id, commit, mut line): KnownRollout, is_owed: bool) -> bool {
         let key = (agent.clone(), id);
         let before = self.rows.get(&key);
         // After a restart, only the status branch has the comparison.
@@ -91,14 +91,14 @@ impl BoardState {
         true
     }
 
-    pub fn mark(&mut self, commit: &CommitSha) {
+    pub(crate) fn mark(&mut self, commit: &CommitSha) {
         if !self.changed.contains(commit) {
             self.changed.push(commit.clone());
         }
     }
 
     /// The lines of the commits that `is_meant` accepts.
-    pub fn lines(&self, is_meant: impl Fn(&CommitSha) -> bool) -> Vec<RolloutLine> {
+    pub(crate) fn lines(&self, is_meant: impl Fn(&CommitSha) -> bool) -> Vec<RolloutLine> {
         self.rows
             .values()
             .filter(|row| row.commit.as_ref().is_some_and(&is_meant))
@@ -107,7 +107,7 @@ impl BoardState {
     }
 
     /// Forgets old commits, after all rollouts of `commit` have ended.
-    pub fn end(&mut self, commit: &CommitSha) {
+    pub(crate) fn end(&mut self, commit: &CommitSha) {
         self.ended.retain(|other| other != commit);
         self.ended.push(commit.clone());
         if self.ended.len() <= MAX_ENDED {

@@ -11,24 +11,29 @@ use serin_git::host::allowance::Allowance;
 use serin_git::host::{GitHost, RequestPolicy, RequestUse};
 use serin_manifest::decision::Decision;
 
-pub struct SourceHost {
-    pub name: &'static str,
-    pub api: Arc<dyn GitHost>,
-    pub policy: RequestPolicy,
-    pub allowance: Arc<Allowance>,
-    pub book: RequestBook,
-    pub board: CommitBoard,
+pub(crate) struct SourceHost {
+    pub(crate) name: &'static str,
+    pub(crate) api: Arc<dyn GitHost>,
+    pub(crate) policy: RequestPolicy,
+    pub(crate) allowance: Arc<Allowance>,
+    pub(crate) book: RequestBook,
+    pub(crate) board: CommitBoard,
 }
 
 impl SourceHost {
-    pub fn new(name: &'static str, api: Arc<dyn GitHost>, policy: RequestPolicy, allowance: Arc<Allowance>) -> Self {
+    pub(crate) fn new(
+        name: &'static str,
+        api: Arc<dyn GitHost>,
+        policy: RequestPolicy,
+        allowance: Arc<Allowance>,
+    ) -> Self {
         Self { name, api, policy, allowance, book: RequestBook::default(), board: CommitBoard::default() }
     }
 }
 
 impl Source {
     /// Whether a decision becomes a pull request.
-    pub fn takes_request(&self, decision: &Decision) -> bool {
+    pub(crate) fn takes_request(&self, decision: &Decision) -> bool {
         self.host.as_ref().is_some_and(|host| match host.policy.when {
             RequestUse::Always => true,
             RequestUse::WhenRefused => host.book.has(decision),
@@ -37,7 +42,7 @@ impl Source {
     }
 
     /// Turns decisions that Serin cannot push into pull requests. Returns whether it may.
-    pub fn fall_back_to_requests(&self, decisions: &[Decision]) -> bool {
+    pub(crate) fn fall_back_to_requests(&self, decisions: &[Decision]) -> bool {
         let host = self.host.as_ref().filter(|host| host.policy.when != RequestUse::Never);
         host.inspect(|host| decisions.iter().for_each(|decision| host.book.add(decision))).is_some()
     }

@@ -13,7 +13,6 @@ use serin_revert::render::Overlay;
 
 /// The manifests of one commit.
 pub struct LoadedCommit {
-    /// The commit.
     pub commit: CommitSha,
     /// The manifest files in the directory of the source.
     pub snapshot: Snapshot,
@@ -57,12 +56,12 @@ impl LoadedCommit {
     }
 
     /// Whether an agent has a valid manifest.
-    pub fn has_manifest(&self, agent: &AgentKey) -> bool {
+    pub(crate) fn has_manifest(&self, agent: &AgentKey) -> bool {
         self.desired.objects.contains_key(&ObjectKey::agent(agent))
     }
 
     /// Whether an object has a manifest, valid or not.
-    pub fn contains(&self, key: &ObjectKey) -> bool {
+    pub(crate) fn contains(&self, key: &ObjectKey) -> bool {
         self.desired.objects.contains_key(key) || self.desired.invalid.contains(key)
     }
 
@@ -101,7 +100,7 @@ impl LoadedCommit {
     }
 
     /// The first file that may contain any object, and why. `None`: there is none.
-    pub fn unreadable(&self) -> Option<String> {
+    pub(crate) fn unreadable(&self) -> Option<String> {
         let Desired { unreadable, diagnostics, .. } = &self.desired;
         let (file, why_unknown) = unreadable.first_key_value()?;
         let problem = summary(diagnostics.iter().filter(|problem| problem.file == *file));

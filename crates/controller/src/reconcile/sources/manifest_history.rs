@@ -21,7 +21,7 @@ use serin_revert::render::FileWalk;
 const CANDIDATE: &str = "/spec/rollout/candidate";
 
 /// Whether a candidate was removed and added again.
-pub enum Removal {
+pub(crate) enum Removal {
     Found(CandidateRemoval),
     None,
     /// The history cannot be searched to the end, for this reason.
@@ -31,7 +31,7 @@ pub enum Removal {
 /// Finds the last commit between `since` and `loaded` in which the agent had no candidate. Finds
 /// nothing if the agent has no candidate in `loaded`. If the loaded manifest has no
 /// `spec.rollout.candidate`, an edit that is rolled out counts as a candidate.
-pub async fn removal_since(
+pub(crate) async fn removal_since(
     source: &Source,
     agent: &AgentKey,
     since: &CommitSha,
@@ -138,7 +138,7 @@ async fn last_change_of(
 
 /// The last valid versions of an agent's manifest, up to the commit `tip`. The state remembers the
 /// older ones that the engine has seen.
-pub async fn recent_manifests(
+pub(crate) async fn recent_manifests(
     source: &Source,
     agent: &AgentKey,
     tip: &CommitSha,
@@ -277,7 +277,7 @@ impl<'a> ManifestHistory<'a> {
 
 /// The file that had the manifest `key` at the commit `earlier`. At the commit `later`, the
 /// manifest is in `later_file`.
-pub async fn earlier_file(
+pub(crate) async fn earlier_file(
     source: &Source,
     key: &ObjectKey,
     earlier: &CommitSha,

@@ -4,24 +4,24 @@
 //! writes an object.
 
 pub(super) mod all;
-pub mod commit_board;
+pub(crate) mod commit_board;
 mod content_history;
 mod file_loader;
 mod files;
 mod history;
-pub mod host;
+pub(crate) mod host;
 mod loaded;
 pub mod manifest_history;
-pub mod outbox;
+pub(crate) mod outbox;
 mod overlay;
 mod own_commits;
 mod object_history;
 mod remote;
-pub mod request_book;
+pub(crate) mod request_book;
 mod status;
-pub mod status_files;
-pub mod sync_state;
-pub mod unapplied;
+pub(crate) mod status_files;
+pub(crate) mod sync_state;
+pub(crate) mod unapplied;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -51,9 +51,9 @@ use serin_manifest::decision::Decision;
 use serin_report::DecidedDirectory;
 use serin_revert::render::ManifestTree;
 
-pub use files::FetchGuard;
+pub(crate) use files::FetchGuard;
 pub use loaded::LoadedCommit;
-pub use status::MAX_NAMED;
+pub(crate) use status::MAX_NAMED;
 
 /// A source and its state. Each part has a lock of its own, and holds it for one call at most.
 pub struct Source {
@@ -61,22 +61,22 @@ pub struct Source {
     pub repository: Arc<dyn Repository>,
     pub tree: ManifestTree,
     overlay_views: OverlayViews,
-    pub other_branches: OtherBranches,
+    pub(crate) other_branches: OtherBranches,
     files: Files,
     pub remote: RemoteState,
     pub sync_state: SyncState,
     pub unapplied: UnappliedObjects,
-    pub outbox: Outbox,
-    pub host: Option<SourceHost>,
+    pub(crate) outbox: Outbox,
+    pub(crate) host: Option<SourceHost>,
     /// The freeze at the last call of `has_new_freeze`.
     known_freeze: Mutex<Option<Freeze>>,
     /// The other clusters that decide about the same manifests.
-    pub rivals: Mutex<Vec<ClusterName>>,
+    pub(crate) rivals: Mutex<Vec<ClusterName>>,
     /// The problems that the status branch was told about.
-    pub known_problems: Mutex<Vec<String>>,
-    pub own_commits: OwnCommits,
+    pub(crate) known_problems: Mutex<Vec<String>>,
+    pub(crate) own_commits: OwnCommits,
     /// Locked while a copy of content is made or deleted.
-    pub copying: tokio::sync::Mutex<()>,
+    pub(crate) copying: tokio::sync::Mutex<()>,
     lost_content: LostContent,
     summary: watch::Sender<Option<String>>,
 }
@@ -114,7 +114,7 @@ impl Source {
 
     /// Forgets the loaded commit and all decisions, because another leader may have changed the
     /// branch. A sync of an old commit would revert what people have pushed since.
-    pub fn start_over(&self) {
+    pub(crate) fn start_over(&self) {
         // In this order, a sync that begins in between has no effect.
         self.remote.start_over();
         self.files.start_over();
@@ -183,7 +183,7 @@ impl Source {
     }
 
     /// `other` is a problem that only the controller knows.
-    pub fn update_summary(&self, other: Option<String>) {
+    pub(crate) fn update_summary(&self, other: Option<String>) {
         let loaded = self.loaded();
         let unreadable = || {
             let why = loaded.as_ref()?.unreadable()?;
@@ -212,18 +212,18 @@ impl Source {
 
     /// Whether the loaded commit was not synced yet. The pass that loaded it may have failed before
     /// it queued the sync.
-    pub fn awaits_sync(&self) -> bool {
+    pub(crate) fn awaits_sync(&self) -> bool {
         self.loaded().is_some_and(|loaded| self.sync_state.commit().as_ref() != Some(&loaded.commit))
     }
 
     /// Remembers which objects a sync deletes, and which it leaves to other sources. Returns the
     /// objects that are not pruned for a new reason.
-    pub fn note_plan(&self, plan: &SyncPlan) -> Vec<SkippedObject> {
+    pub(crate) fn note_plan(&self, plan: &SyncPlan) -> Vec<SkippedObject> {
         self.unapplied.note_plan(plan, self.loaded().as_ref().map(|loaded| &loaded.desired))
     }
 
     /// Whether the live object has to be pruned, if it belongs to this source.
-    pub fn prunes(&self, key: &ObjectKey) -> bool {
+    pub(crate) fn prunes(&self, key: &ObjectKey) -> bool {
         let Some(loaded) = self.loaded() else { return false };
         let desired = &loaded.desired;
         let is_in_git = desired.objects.contains_key(key) || desired.invalid.contains(key);
@@ -233,7 +233,7 @@ impl Source {
 
     /// Why an agent of this source has no manifest, but was not deleted. `None`: it was, or the
     /// source is not loaded yet.
-    pub fn why_absent(&self, agent: &AgentKey) -> Option<String> {
+    pub(crate) fn why_absent(&self, agent: &AgentKey) -> Option<String> {
         self.remote.load_error().or_else(|| {
             let loaded = self.loaded().filter(|loaded| !loaded.contains(&ObjectKey::agent(agent)))?;
             let unreadable = loaded.unreadable();
@@ -244,7 +244,7 @@ impl Source {
     }
 
     /// Whether another source follows the same branch of the same repository.
-    pub fn is_sibling_of(&self, other: &Self) -> bool {
+    pub(crate) fn is_sibling_of(&self, other: &Self) -> bool {
         self.options.name != other.options.name
             && self.options.branch.is_some()
             && self.options.branch == other.options.branch
@@ -260,25 +260,25 @@ impl Source {
     }
 
     /// Whether both write their status to the same branch.
-    pub fn shares_status_with(&self, other: &Self) -> bool {
+    pub(crate) fn shares_status_with(&self, other: &Self) -> bool {
         let branch = |source: &Self| source.options.status.as_ref().map(|(branch, _)| branch.clone());
         branch(self) == branch(other) && self.is_of_repository_of(other)
     }
 
     /// Whether `.serin/freeze` has changed since the last call.
-    pub fn has_new_freeze(&self, loaded: &LoadedCommit) -> bool {
+    pub(crate) fn has_new_freeze(&self, loaded: &LoadedCommit) -> bool {
         let before = std::mem::replace(&mut *self.known_freeze.lock(), loaded.freeze.clone());
         before != loaded.freeze
     }
 
     /// Adds a decision for the commit `tip` to the outbox. Returns whether a push has to be queued.
     #[must_use]
-    pub fn add_decision(&self, decision: &Decision, tip: &CommitSha) -> bool {
+    pub(crate) fn add_decision(&self, decision: &Decision, tip: &CommitSha) -> bool {
         self.decided_directory().is_some() && self.outbox.add(decision, tip)
     }
 
     /// The state of the last decision about an agent.
-    pub fn decision_progress(&self, agent: &AgentKey) -> DecisionProgress {
+    pub(crate) fn decision_progress(&self, agent: &AgentKey) -> DecisionProgress {
         match &self.options {
             SourceOptions { rules, .. } if !rules.decides => DecisionProgress::Elsewhere,
             SourceOptions { branch: None, .. } => DecisionProgress::ReadOnly,
@@ -287,7 +287,7 @@ impl Source {
     }
 
     /// The directory whose rollouts this cluster decides. `None`: it decides about none.
-    pub fn decided_directory(&self) -> Option<DecidedDirectory> {
+    pub(crate) fn decided_directory(&self) -> Option<DecidedDirectory> {
         let branch = self.options.branch.clone().filter(|_| self.options.rules.decides)?;
         let Self { options: SourceOptions { root, requires_signatures, .. }, .. } = self;
         Some(DecidedDirectory { branch, path: root.clone(), requires_signatures: *requires_signatures })

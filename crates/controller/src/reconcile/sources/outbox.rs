@@ -13,7 +13,7 @@ use serin_manifest::decision::{Decision, Outcome};
 
 /// Whether a decision could be taken back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Retraction {
+pub(crate) enum Retraction {
     /// The agent has no decision any more.
     Done,
     /// The decision is being pushed.
@@ -22,7 +22,7 @@ pub enum Retraction {
 
 /// The latest decision about each agent, until it is on the branch.
 #[derive(Default)]
-pub struct Outbox(Mutex<BTreeMap<AgentKey, QueuedDecision>>);
+pub(crate) struct Outbox(Mutex<BTreeMap<AgentKey, QueuedDecision>>);
 
 struct QueuedDecision {
     decision: Decision,
@@ -40,7 +40,7 @@ struct QueuedDecision {
 
 /// How far a decision is on its way to the branch.
 #[derive(Clone)]
-pub enum QueueState {
+pub(crate) enum QueueState {
     /// It waits for its next push. The text says why the last one failed. Empty: there was none.
     Pending(String),
     /// It is being pushed, or the answer to its push was lost. The text says why there is no
@@ -56,14 +56,14 @@ pub enum QueueState {
 
 impl Outbox {
     /// Drops all decisions.
-    pub fn clear(&self) {
+    pub(crate) fn clear(&self) {
         self.0.lock().clear();
     }
 
     /// Adds a decision that the engine has made for the commit `tip`. Returns whether a push has to
     /// be queued: for a known decision there is one already.
     #[must_use]
-    pub fn add(&self, decision: &Decision, tip: &CommitSha) -> bool {
+    pub(crate) fn add(&self, decision: &Decision, tip: &CommitSha) -> bool {
         let mut all = self.0.lock();
         if let Some(queued) = all.get_mut(&decision.agent) {
             // A background analysis adds measurements while its promotion waits.
@@ -98,7 +98,7 @@ impl Outbox {
     }
 
     /// Takes back the decision about an agent, unless it is being pushed.
-    pub fn retract(&self, agent: &AgentKey) -> Retraction {
+    pub(crate) fn retract(&self, agent: &AgentKey) -> Retraction {
         let mut all = self.0.lock();
         match all.get(agent).map(|queued| &queued.state) {
             Some(QueueState::Pushing(_)) => Retraction::TooLate,
@@ -111,7 +111,7 @@ impl Outbox {
     }
 
     /// The state of the decision about an agent, as the engine sees it.
-    pub fn decision_progress(&self, agent: &AgentKey) -> DecisionProgress {
+    pub(crate) fn decision_progress(&self, agent: &AgentKey) -> DecisionProgress {
         let all = self.0.lock();
         let Some(queued) = all.get(agent) else { return DecisionProgress::Idle };
         let rollout = queued.decision.rollout.clone();
@@ -128,21 +128,21 @@ impl Outbox {
     }
 
     /// Whether the decision about an agent cannot be written to its files.
-    pub fn is_unwritable(&self, agent: &AgentKey) -> bool {
+    pub(crate) fn is_unwritable(&self, agent: &AgentKey) -> bool {
         self.0.lock().get(agent).is_some_and(|queued| matches!(queued.state, QueueState::Blocked { .. }))
     }
 
-    pub fn failure_source(&self, agent: &AgentKey) -> FailureSource {
+    pub(crate) fn failure_source(&self, agent: &AgentKey) -> FailureSource {
         self.0.lock().get(agent).map(|queued| queued.failure_source.clone()).unwrap_or_default()
     }
 
     /// The rollout whose revert is left to a person.
-    pub fn left_revert(&self, agent: &AgentKey) -> Option<RolloutId> {
+    pub(crate) fn left_revert(&self, agent: &AgentKey) -> Option<RolloutId> {
         self.0.lock().get(agent).filter(|queued| queued.needs_person)?.decision.rollout.clone()
     }
 
     /// Notes what an attempt to revert has found, unless another decision has replaced this one.
-    pub fn note_revert(&self, decision: &Decision, found: FailureSource, needs_person: bool) {
+    pub(crate) fn note_revert(&self, decision: &Decision, found: FailureSource, needs_person: bool) {
         if let Some(queued) = self.0.lock().get_mut(&decision.agent)
             && queued.decision.rollout == decision.rollout
         {
@@ -152,17 +152,17 @@ impl Outbox {
     }
 
     /// What identifies the decision about an agent as a pull request.
-    pub fn request_of(&self, agent: &AgentKey) -> Option<RequestKey> {
+    pub(crate) fn request_of(&self, agent: &AgentKey) -> Option<RequestKey> {
         self.0.lock().get(agent).map(|queued| RequestKey::of(&queued.decision))
     }
 
     /// Whether the decision about an agent has no commit that could be merged.
-    pub fn is_blocked(&self, agent: &AgentKey) -> bool {
+    pub(crate) fn is_blocked(&self, agent: &AgentKey) -> bool {
         self.0.lock().get(agent).is_some_and(|queued| matches!(queued.state, QueueState::Blocked { .. }))
     }
 
     /// Why the git server refuses to take decisions. `None`: it does not.
-    pub fn rejection(&self) -> Option<String> {
+    pub(crate) fn rejection(&self) -> Option<String> {
         self.0.lock().values().filter(|queued| queued.refused_at.is_some()).find_map(|queued| match &queued.state {
             QueueState::Pending(why) | QueueState::Pushing(why) => Some(why.clone()),
             QueueState::Blocked { .. } | QueueState::Void { .. } => None,
@@ -173,7 +173,7 @@ impl Outbox {
     ///
     /// Those made for another commit are left out, until the engine has made them again: a person
     /// may have reverted a rollback, or added its candidate again.
-    pub fn pending(&self, tip: &CommitSha) -> Vec<(Decision, Option<Timestamp>)> {
+    pub(crate) fn pending(&self, tip: &CommitSha) -> Vec<(Decision, Option<Timestamp>)> {
         let mut all = self.0.lock();
         for queued in all.values_mut() {
             match &queued.state {
@@ -190,19 +190,19 @@ impl Outbox {
     }
 
     /// Our own commits lead from `before` to `after`, so the decisions for `before` still apply.
-    pub fn pushed(&self, before: &CommitSha, after: &CommitSha) {
+    pub(crate) fn pushed(&self, before: &CommitSha, after: &CommitSha) {
         self.0.lock().values_mut().filter(|queued| queued.made_at == *before).for_each(|queued| {
             queued.made_at = after.clone();
         });
     }
 
     /// Removes the decisions about agents that are not in git any more.
-    pub fn retain(&self, is_in_git: impl Fn(&AgentKey) -> bool) {
+    pub(crate) fn retain(&self, is_in_git: impl Fn(&AgentKey) -> bool) {
         self.0.lock().retain(|agent, _| is_in_git(agent));
     }
 
     /// Marks decisions as being pushed. Returns those that were not taken back in the meantime.
-    pub fn begin_push(&self, decisions: Vec<Decision>) -> Vec<Decision> {
+    pub(crate) fn begin_push(&self, decisions: Vec<Decision>) -> Vec<Decision> {
         let mut all = self.0.lock();
         let begin = |decision: &Decision| {
             let Some(queued) = all.get_mut(&decision.agent).filter(|queued| queued.decision == *decision) else {
@@ -220,17 +220,17 @@ impl Outbox {
     }
 
     /// Whether any decision still has to reach the branch.
-    pub fn has_decisions(&self) -> bool {
+    pub(crate) fn has_decisions(&self) -> bool {
         self.0.lock().values().any(|queued| !matches!(queued.state, QueueState::Void { .. }))
     }
 
     /// The agents with a decision.
-    pub fn agents(&self) -> Vec<AgentKey> {
+    pub(crate) fn agents(&self) -> Vec<AgentKey> {
         self.0.lock().keys().cloned().collect()
     }
 
     /// Removes a decision that is in git.
-    pub fn remove(&self, decision: &Decision) {
+    pub(crate) fn remove(&self, decision: &Decision) {
         let mut all = self.0.lock();
         if all.get(&decision.agent).is_some_and(|queued| queued.decision == *decision) {
             all.remove(&decision.agent);
@@ -238,7 +238,7 @@ impl Outbox {
     }
 
     /// Sets the state of decisions, unless they were replaced by others.
-    pub fn set_state(&self, decisions: &[Decision], state: &QueueState) {
+    pub(crate) fn set_state(&self, decisions: &[Decision], state: &QueueState) {
         let mut all = self.0.lock();
         for decision in decisions {
             if let Some(queued) = all.get_mut(&decision.agent).filter(|queued| queued.decision == *decision) {
@@ -252,14 +252,14 @@ impl Outbox {
     }
 
     /// Notes that the git server refuses a push of this decision alone.
-    pub fn refuse(&self, decision: &Decision, why: String, now: Timestamp) {
+    pub(crate) fn refuse(&self, decision: &Decision, why: String, now: Timestamp) {
         if let Some(queued) = self.0.lock().get_mut(&decision.agent).filter(|queued| queued.decision == *decision) {
             (queued.state, queued.refused_at) = (QueueState::Pending(why), Some(now));
         }
     }
 
     /// Notes that the git server does not answer.
-    pub fn fetch_failed(&self, error: &str) {
+    pub(crate) fn fetch_failed(&self, error: &str) {
         for queued in self.0.lock().values_mut() {
             if let QueueState::Pending(why) | QueueState::Pushing(why) = &mut queued.state {
                 error.clone_into(why);

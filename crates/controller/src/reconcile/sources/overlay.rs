@@ -23,14 +23,14 @@ type MadeFor = (BlobId, bool);
 impl Source {
     /// The agents with a cached view. A change of the build's inputs can affect them even if their
     /// manifests are unchanged.
-    pub fn agents_with_views(&self, loaded: &LoadedCommit) -> Vec<AgentKey> {
+    pub(crate) fn agents_with_views(&self, loaded: &LoadedCommit) -> Vec<AgentKey> {
         let mut all = self.overlay_views.0.lock();
         all.retain(|agent, _| loaded.contains(&ObjectKey::agent(agent)) || !loaded.desired.allows_pruning());
         all.keys().cloned().collect()
     }
 
     /// During a rollout, this waits for no build.
-    pub async fn overlay_view(&self, loaded: &LoadedCommit, world: &World) -> OverlayView {
+    pub(crate) async fn overlay_view(&self, loaded: &LoadedCommit, world: &World) -> OverlayView {
         let agent = world.agent.agent_key();
         let manifest = loaded.desired.objects.get(&ObjectKey::agent(&agent));
         let Some((overlay, manifest)) = loaded.overlay.clone().zip(manifest.cloned()) else {

@@ -13,7 +13,7 @@ const MAX_COMMITS: usize = 10_000;
 
 /// The commits of a source, each with its push.
 #[derive(Default)]
-pub struct OwnCommits(Mutex<BTreeMap<CommitSha, Arc<OwnPush>>>);
+pub(crate) struct OwnCommits(Mutex<BTreeMap<CommitSha, Arc<OwnPush>>>);
 
 struct OwnPush {
     /// The tip before the push.
@@ -23,7 +23,7 @@ struct OwnPush {
 
 impl OwnCommits {
     /// Remembers that `commits`, on top of `base`, change the manifests of these agents only.
-    pub fn add(&self, base: &CommitSha, commits: &[CommitSha], agents: BTreeSet<AgentKey>) {
+    pub(crate) fn add(&self, base: &CommitSha, commits: &[CommitSha], agents: BTreeSet<AgentKey>) {
         let push = Arc::new(OwnPush { base: base.clone(), agents });
         let mut all = self.0.lock();
         if all.len() >= MAX_COMMITS {
@@ -33,7 +33,7 @@ impl OwnCommits {
     }
 
     /// An earlier commit with the same manifest of `agent` as `commit`, if one is known.
-    pub fn skip(&self, commit: &CommitSha, agent: &AgentKey) -> Option<CommitSha> {
+    pub(crate) fn skip(&self, commit: &CommitSha, agent: &AgentKey) -> Option<CommitSha> {
         self.0.lock().get(commit).filter(|push| !push.agents.contains(agent)).map(|push| push.base.clone())
     }
 }

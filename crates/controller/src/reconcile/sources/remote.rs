@@ -56,7 +56,7 @@ impl RemoteState {
     ///
     /// Git hosts answer from several replicas. After our own push, an older commit would look like
     /// a revert, so it is ignored for [`REPLICA_LAG`].
-    pub async fn fetch(
+    pub(crate) async fn fetch(
         &self,
         source: &SourceName,
         repository: &dyn Repository,
@@ -78,7 +78,7 @@ impl RemoteState {
         Ok(commit)
     }
 
-    pub fn fetch_failed(&self, error: &RepositoryError) {
+    pub(crate) fn fetch_failed(&self, error: &RepositoryError) {
         self.0.lock().fetch_failed(error);
     }
 
@@ -91,18 +91,18 @@ impl RemoteState {
     }
 
     /// Call this after a fetched commit was loaded or refused.
-    pub fn answered(&self, now: Timestamp) {
+    pub(crate) fn answered(&self, now: Timestamp) {
         let mut state = self.0.lock();
         state.answered_at = Some(now);
         state.waiting.values_mut().for_each(|is_answered| *is_answered = true);
     }
 
-    pub fn has_answered_since(&self, time: Timestamp) -> bool {
+    pub(crate) fn has_answered_since(&self, time: Timestamp) -> bool {
         self.0.lock().answered_at >= Some(time)
     }
 
     /// Ends the wait of an agent. The fetch that it has waited for counts even after a long queue.
-    pub fn take_reach(&self, agent: &AgentKey, now: Timestamp) -> GitReach {
+    pub(crate) fn take_reach(&self, agent: &AgentKey, now: Timestamp) -> GitReach {
         let mut state = self.0.lock();
         let is_answered = state.waiting.remove(agent) == Some(true);
         if state.fetch_failure.is_some() {
@@ -114,16 +114,16 @@ impl RemoteState {
         }
     }
 
-    pub fn wait_for_fetch(&self, agent: &AgentKey) {
+    pub(crate) fn wait_for_fetch(&self, agent: &AgentKey) {
         self.0.lock().waiting.insert(agent.clone(), false);
     }
 
-    pub fn waiting_agents(&self) -> Vec<AgentKey> {
+    pub(crate) fn waiting_agents(&self) -> Vec<AgentKey> {
         self.0.lock().waiting.keys().cloned().collect()
     }
 
     /// Remembers why a commit was not loaded.
-    pub fn load_failed(&self, commit: &CommitSha, error: &RepositoryError) {
+    pub(crate) fn load_failed(&self, commit: &CommitSha, error: &RepositoryError) {
         let mut state = self.0.lock();
         match error {
             RepositoryError::TooLarge { .. } | RepositoryError::NotFound { .. } | RepositoryError::Unsigned { .. } => {
@@ -133,12 +133,12 @@ impl RemoteState {
         }
     }
 
-    pub fn load_succeeded(&self) {
+    pub(crate) fn load_succeeded(&self) {
         self.0.lock().load_error = None;
     }
 
     /// Whether [`Self::load_error`] has changed since the last call.
-    pub fn has_new_load_error(&self) -> bool {
+    pub(crate) fn has_new_load_error(&self) -> bool {
         let mut state = self.0.lock();
         let is_new = state.load_error != state.known_load_error;
         state.known_load_error = state.load_error.clone();
@@ -146,36 +146,36 @@ impl RemoteState {
     }
 
     /// Why the last fetched commit was not loaded.
-    pub fn load_error(&self) -> Option<String> {
+    pub(crate) fn load_error(&self) -> Option<String> {
         self.0.lock().load_error.clone()
     }
 
     /// The last fetched commit, if it was not loaded.
-    pub fn refused(&self) -> Option<RefusedCommit> {
+    pub(crate) fn refused(&self) -> Option<RefusedCommit> {
         let state = self.0.lock();
         Some(RefusedCommit { commit: state.fetched.clone()?, message: state.load_error.clone()? })
     }
 
     /// Why the last fetch or load has failed.
-    pub fn error(&self) -> Option<String> {
+    pub(crate) fn error(&self) -> Option<String> {
         let state = self.0.lock();
         let fetch_error = state.fetch_failure.as_ref().map(|failure| failure.message.clone());
         fetch_error.or_else(|| state.load_error.clone())
     }
 
     /// Why the last fetch has failed, and since when.
-    pub fn fetch_failure(&self) -> Option<FetchFailure> {
+    pub(crate) fn fetch_failure(&self) -> Option<FetchFailure> {
         self.0.lock().fetch_failure.clone()
     }
 
     /// Remembers our last push.
-    pub fn note_push(&self, tip: &CommitSha, now: Timestamp) {
+    pub(crate) fn note_push(&self, tip: &CommitSha, now: Timestamp) {
         let mut state = self.0.lock();
         state.published = Some((tip.clone(), now));
         state.fetched = Some(tip.clone());
     }
 
-    pub fn start_over(&self) {
+    pub(crate) fn start_over(&self) {
         let mut state = self.0.lock();
         // A fetch may be running.
         let asked_at = state.asked_at;

@@ -13,39 +13,39 @@ use serin_manifest::decision::{Decision, RollbackReason};
 
 /// The requests of one source.
 #[derive(Default)]
-pub struct RequestBook(pub Mutex<KnownRequests>);
+pub(crate) struct RequestBook(pub(crate) Mutex<KnownRequests>);
 
 #[derive(Default)]
-pub struct KnownRequests {
-    pub entries: BTreeMap<RequestKey, TrackedRequest>,
+pub(crate) struct KnownRequests {
+    pub(crate) entries: BTreeMap<RequestKey, TrackedRequest>,
     /// Open requests of earlier attempts, which a person has opened again.
-    pub strays: Vec<PullRequest>,
+    pub(crate) strays: Vec<PullRequest>,
     /// The open requests that abort a rollout, each with its head.
-    pub aborts: BTreeMap<AgentKey, Vec<(Veto, CommitSha)>>,
+    pub(crate) aborts: BTreeMap<AgentKey, Vec<(Veto, CommitSha)>>,
     /// How often the open requests were listed.
-    pub polls: u64,
+    pub(crate) polls: u64,
     /// Whether the source was fetched since the last list.
-    pub is_poll_due: bool,
+    pub(crate) is_poll_due: bool,
 }
 
 /// The request of one decision.
 #[derive(Clone, Debug, Default)]
-pub struct TrackedRequest {
+pub(crate) struct TrackedRequest {
     /// See [`RequestKey::branch`].
-    pub attempt: u32,
-    pub stage: RequestStage,
+    pub(crate) attempt: u32,
+    pub(crate) stage: RequestStage,
     /// The poll and the config commit for which it was last served.
-    pub served: Option<(u64, CommitSha)>,
+    pub(crate) served: Option<(u64, CommitSha)>,
     /// Why the host or the git server refuses it.
-    pub refusal: Option<String>,
+    pub(crate) refusal: Option<String>,
     /// Since when its decision is not due.
-    pub unwanted_since: Option<Timestamp>,
+    pub(crate) unwanted_since: Option<Timestamp>,
     /// Whether Serin has asked for its merge, and git does not show the result yet.
-    pub is_merging: bool,
+    pub(crate) is_merging: bool,
 }
 
 #[derive(Clone, Debug, Default)]
-pub enum RequestStage {
+pub(crate) enum RequestStage {
     /// The host has to be asked.
     #[default]
     Unknown,
@@ -59,64 +59,64 @@ pub enum RequestStage {
 }
 
 #[derive(Clone, Debug)]
-pub struct OpenRequest {
-    pub request: PullRequest,
+pub(crate) struct OpenRequest {
+    pub(crate) request: PullRequest,
     /// Its branch. `None`: not read yet.
-    pub branch: Option<CheckedBranch>,
+    pub(crate) branch: Option<CheckedBranch>,
     /// What the host has said against its merge, and for which config commit.
-    pub obstacle: Option<(Option<MergeObstacle>, CommitSha)>,
+    pub(crate) obstacle: Option<(Option<MergeObstacle>, CommitSha)>,
     /// While the host is undecided: the current delay between checks, and the time of the next one.
-    pub recheck: Option<(SignedDuration, Timestamp)>,
+    pub(crate) recheck: Option<(SignedDuration, Timestamp)>,
 }
 
 #[derive(Clone, Debug)]
-pub struct CheckedBranch {
-    pub head: CommitSha,
+pub(crate) struct CheckedBranch {
+    pub(crate) head: CommitSha,
     /// The message of its commit. `None`: somebody else has pushed to it.
-    pub message: Option<String>,
+    pub(crate) message: Option<String>,
     /// The file of the manifest on the config branch at that time.
-    pub manifest: Option<BlobId>,
+    pub(crate) manifest: Option<BlobId>,
     /// Why only a person may merge it.
-    pub doubt: Option<String>,
+    pub(crate) doubt: Option<String>,
 }
 
 impl RequestStage {
     /// When to ask an undecided host again.
-    pub fn recheck_at(&self) -> Option<Timestamp> {
+    pub(crate) fn recheck_at(&self) -> Option<Timestamp> {
         if let Self::Open(open) = self { open.recheck.map(|(_, at)| at) } else { None }
     }
 
-    pub fn open(request: PullRequest, branch: Option<CheckedBranch>) -> Self {
+    pub(crate) fn open(request: PullRequest, branch: Option<CheckedBranch>) -> Self {
         Self::Open(Box::new(OpenRequest { request, branch, obstacle: None, recheck: None }))
     }
 }
 
 impl RequestBook {
     /// Makes the next pass list the open requests.
-    pub fn poll_next(&self) {
+    pub(crate) fn poll_next(&self) {
         self.0.lock().is_poll_due = true;
     }
 
-    pub fn clear(&self) {
+    pub(crate) fn clear(&self) {
         *self.0.lock() = KnownRequests::default();
     }
 
-    pub fn has(&self, decision: &Decision) -> bool {
+    pub(crate) fn has(&self, decision: &Decision) -> bool {
         self.0.lock().entries.contains_key(&RequestKey::of(decision))
     }
 
-    pub fn has_agent(&self, agent: &AgentKey) -> bool {
+    pub(crate) fn has_agent(&self, agent: &AgentKey) -> bool {
         self.0.lock().entries.range(RequestKey::first_of(agent)..).next().is_some_and(|(key, _)| key.agent == *agent)
     }
 
     /// Makes a decision a pull request.
-    pub fn add(&self, decision: &Decision) {
+    pub(crate) fn add(&self, decision: &Decision) {
         let new = || TrackedRequest { attempt: first_attempt(decision), ..TrackedRequest::default() };
         self.0.lock().entries.entry(RequestKey::of(decision)).or_insert_with(new);
     }
 
     /// Where a decision stands that is not in git. `None`: it has no request yet.
-    pub fn progress(&self, key: &RequestKey, rollout: Option<RolloutId>) -> Option<DecisionProgress> {
+    pub(crate) fn progress(&self, key: &RequestKey, rollout: Option<RolloutId>) -> Option<DecisionProgress> {
         let known = self.0.lock();
         let entry = known.entries.get(key)?;
         Some(match (&entry.refusal, &entry.stage) {
@@ -133,7 +133,7 @@ impl RequestBook {
     }
 
     /// The rollouts of an agent that people have stopped.
-    pub fn vetoes(&self, agent: &AgentKey) -> Vec<Veto> {
+    pub(crate) fn vetoes(&self, agent: &AgentKey) -> Vec<Veto> {
         let known = self.0.lock();
         let own = known.entries.range(RequestKey::first_of(agent)..).take_while(|(key, _)| key.agent == *agent);
         let declined = own.filter_map(|(key, entry)| {

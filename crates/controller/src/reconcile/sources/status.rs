@@ -7,7 +7,7 @@ use serin_manifest::Diagnostic;
 use serin_report::{SourceStatus, UnappliedManifest};
 
 /// How many manifests that are not applied are named. A ConfigMap has at most 1 MiB.
-pub const MAX_NAMED: usize = 20;
+pub(crate) const MAX_NAMED: usize = 20;
 
 /// How many characters a message has. It can quote long values.
 const MAX_CHARS: usize = 500;
@@ -36,14 +36,14 @@ impl Source {
     }
 
     /// The objects whose manifests are invalid or refused.
-    pub fn unapplied_manifests(&self, loaded: &LoadedCommit) -> Vec<ObjectKey> {
+    pub(crate) fn unapplied_manifests(&self, loaded: &LoadedCommit) -> Vec<ObjectKey> {
         let desired = &loaded.desired;
         let refused = self.unapplied.refused().into_iter().filter(|key| desired.objects.contains_key(key));
         desired.invalid.iter().cloned().chain(refused).collect()
     }
 
     /// Why the manifest of an object is not applied.
-    pub fn why_unapplied(&self, loaded: &LoadedCommit, key: &ObjectKey) -> Option<String> {
+    pub(crate) fn why_unapplied(&self, loaded: &LoadedCommit, key: &ObjectKey) -> Option<String> {
         loaded.why_invalid(key).or_else(|| self.unapplied.refusal(key))
     }
 

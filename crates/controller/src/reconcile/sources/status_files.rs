@@ -21,12 +21,12 @@ const READ_BATCH: usize = 32;
 /// The tips of the status branches of other clusters, each with the time of its next fetch. Many
 /// agents can wait for the same branch.
 #[derive(Default)]
-pub struct OtherBranches(pub tokio::sync::Mutex<BTreeMap<ClusterName, (FetchedTip, Timestamp)>>);
+pub(crate) struct OtherBranches(pub(crate) tokio::sync::Mutex<BTreeMap<ClusterName, (FetchedTip, Timestamp)>>);
 
-pub type FetchedTip = Result<CommitSha, String>;
+pub(crate) type FetchedTip = Result<CommitSha, String>;
 
 /// The wanted files, in the current format.
-pub async fn read_files(
+pub(crate) async fn read_files(
     source: &Source,
     snapshot: &Snapshot,
     is_wanted: impl Fn(&TreePath) -> bool,
@@ -53,7 +53,7 @@ pub async fn read_files(
 }
 
 /// The status of an agent at a commit of the status branch. `None`: it has no file.
-pub async fn read_status(
+pub(crate) async fn read_status(
     source: &Source,
     commit: &CommitSha,
     agent: &AgentKey,

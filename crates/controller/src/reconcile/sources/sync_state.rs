@@ -57,11 +57,11 @@ impl SyncState {
     }
 
     /// The commit of the last finished sync.
-    pub fn commit(&self) -> Option<CommitSha> {
+    pub(crate) fn commit(&self) -> Option<CommitSha> {
         self.0.lock().commit.clone()
     }
 
-    pub fn start_over(&self) {
+    pub(crate) fn start_over(&self) {
         let mut state = self.0.lock();
         state.term += 1;
         (state.commit, state.complete) = (None, None);

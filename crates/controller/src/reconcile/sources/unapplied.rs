@@ -35,7 +35,7 @@ struct State {
 impl UnappliedObjects {
     /// Remembers which objects a sync deletes, and which it keeps or does not own. Returns the
     /// objects that are not pruned for a new reason.
-    pub fn note_plan(&self, plan: &SyncPlan, desired: Option<&Desired>) -> Vec<SkippedObject> {
+    pub(crate) fn note_plan(&self, plan: &SyncPlan, desired: Option<&Desired>) -> Vec<SkippedObject> {
         let SyncPlan { refused, undecided, kept, .. } = plan;
         let mut state = self.0.lock();
         state.pruned = plan.deletes.iter().map(|(key, _)| key.clone()).collect();
@@ -50,13 +50,13 @@ impl UnappliedObjects {
 
     /// Whether a sync continues an interrupted prune, and deletes only objects that the last sync
     /// was allowed to delete.
-    pub fn continues_prune(&self, plan: &SyncPlan) -> bool {
+    pub(crate) fn continues_prune(&self, plan: &SyncPlan) -> bool {
         let state = self.0.lock();
         plan.deletes.iter().all(|(key, _)| state.pruned.contains(key))
     }
 
     /// Sets why an object is refused. `None`: it was applied. Returns whether that is new.
-    pub fn set_refusal(&self, key: &ObjectKey, why: Option<String>) -> bool {
+    pub(crate) fn set_refusal(&self, key: &ObjectKey, why: Option<String>) -> bool {
         let mut state = self.0.lock();
         match why {
             Some(why) => state.refused.insert(key.clone(), why.clone()) != Some(why),
@@ -66,19 +66,19 @@ impl UnappliedObjects {
 
     /// Sets the objects other than agents that are not applied. Returns those for which that has
     /// changed.
-    pub fn set_others(&self, others: BTreeSet<ObjectKey>) -> Vec<ObjectKey> {
+    pub(crate) fn set_others(&self, others: BTreeSet<ObjectKey>) -> Vec<ObjectKey> {
         let mut state = self.0.lock();
         let before = std::mem::replace(&mut state.others, others);
         before.symmetric_difference(&state.others).cloned().collect()
     }
 
-    pub fn has_others(&self) -> bool {
+    pub(crate) fn has_others(&self) -> bool {
         !self.0.lock().others.is_empty()
     }
 
     /// Sets which PromptPack versions in use have changed in git. Returns the agents for which that
     /// is new.
-    pub fn set_pack_edits(&self, edits: &[PackEdit]) -> Vec<AgentKey> {
+    pub(crate) fn set_pack_edits(&self, edits: &[PackEdit]) -> Vec<AgentKey> {
         let of_agents = edits.iter().flat_map(|edit| edit.agents.iter().map(|agent| (agent.clone(), edit.why.clone())));
         let now: BTreeMap<AgentKey, String> = of_agents.collect();
         let before = std::mem::replace(&mut self.0.lock().pack_edits, now.clone());
@@ -87,7 +87,7 @@ impl UnappliedObjects {
     }
 
     /// Why the PromptPack of an agent is not as in git.
-    pub fn pack_edit(&self, agent: &AgentKey) -> Option<String> {
+    pub(crate) fn pack_edit(&self, agent: &AgentKey) -> Option<String> {
         self.0.lock().pack_edits.get(agent).cloned()
     }
 
@@ -96,38 +96,38 @@ impl UnappliedObjects {
     }
 
     /// The objects that are not applied.
-    pub fn refused(&self) -> Vec<ObjectKey> {
+    pub(crate) fn refused(&self) -> Vec<ObjectKey> {
         self.0.lock().refused.keys().cloned().collect()
     }
 
     /// Whether the API server refuses another kind of object with the same name. Then the object
     /// seems to be gone from git because of a typo in `kind`.
-    pub fn has_refused_namesake(&self, key: &ObjectKey) -> bool {
+    pub(crate) fn has_refused_namesake(&self, key: &ObjectKey) -> bool {
         let identity = |key: &ObjectKey| (key.kind.group.clone(), key.namespace.clone(), key.name.clone());
         self.0.lock().refused.keys().any(|refused| identity(refused) == identity(key))
     }
 
-    pub fn is_kept(&self, key: &ObjectKey) -> bool {
+    pub(crate) fn is_kept(&self, key: &ObjectKey) -> bool {
         self.0.lock().kept.contains_key(key)
     }
 
     /// Sets why nothing is pruned. Returns whether that has changed.
-    pub fn set_prune_stop(&self, why: Option<String>) -> bool {
+    pub(crate) fn set_prune_stop(&self, why: Option<String>) -> bool {
         let mut state = self.0.lock();
         let is_news = state.prune_stop != why;
         state.prune_stop = why;
         is_news
     }
 
-    pub fn prune_stop(&self) -> Option<String> {
+    pub(crate) fn prune_stop(&self) -> Option<String> {
         self.0.lock().prune_stop.clone()
     }
 
-    pub fn is_contested(&self) -> bool {
+    pub(crate) fn is_contested(&self) -> bool {
         self.0.lock().is_contested
     }
 
-    pub fn start_over(&self) {
+    pub(crate) fn start_over(&self) {
         let mut state = self.0.lock();
         state.refused.clear();
         state.others.clear();

@@ -14,7 +14,7 @@ use serin_engine::engine::Evaluation;
 
 impl Controller {
     /// Updates the status of an agent for people. Returns the tasks that show it, and when.
-    pub fn update_status(
+    pub(crate) fn update_status(
         &self,
         agent: &AgentKey,
         source: Option<&Source>,
@@ -53,7 +53,7 @@ impl Controller {
     }
 
     /// Removes a deleted agent. Returns the tasks that show that.
-    pub fn remove_status(&self, agent: &AgentKey) -> Vec<(Task, Timestamp)> {
+    pub(crate) fn remove_status(&self, agent: &AgentKey) -> Vec<(Task, Timestamp)> {
         let source = self.status.cache.source_of(agent);
         if self.status.cache.remove(agent, self.clock.now()) {
             event::rollout::agent_deleted(&self.metrics, agent);

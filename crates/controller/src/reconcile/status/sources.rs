@@ -18,7 +18,7 @@ use serin_report::{FormatVersion, SourceStatus, SourcesStatus, UnappliedManifest
 
 impl Controller {
     /// What people should know about the sources.
-    pub fn sources_status(&self) -> SourcesStatus {
+    pub(crate) fn sources_status(&self) -> SourcesStatus {
         let failures = self.failures.shown();
         SourcesStatus {
             version: FormatVersion,
@@ -61,7 +61,7 @@ impl Controller {
     }
 
     /// Updates what `/readyz` and the metrics say about a source.
-    pub fn show_problems(&self, source: &Source) {
+    pub(crate) fn show_problems(&self, source: &Source) {
         let status = self.source_status(source, &self.failures.shown());
         let count = usize::from(status.problem.is_some()) + status.not_applied.len() + status.more_not_applied;
         self.metrics.problems.set_of_source(&status.name, count);
@@ -69,7 +69,7 @@ impl Controller {
     }
 
     /// The task that updates the status branch, if the problems of a source have changed.
-    pub fn write_new_problems(&self, source: &Source) -> Option<(Task, Timestamp)> {
+    pub(crate) fn write_new_problems(&self, source: &Source) -> Option<(Task, Timestamp)> {
         let problems = self.problems_for_branch(source);
         let is_new = std::mem::replace(&mut *source.known_problems.lock(), problems.clone()) != problems;
         let (writer, at) = self.status.branches.next_write(source, self.clock.now()).filter(|_| is_new)?;
@@ -77,7 +77,7 @@ impl Controller {
     }
 
     /// Writes the ConfigMap if the state differs from what was `published` last.
-    pub async fn publish_sources(
+    pub(crate) async fn publish_sources(
         &self,
         leading: &Leading,
         lease: &ObjectKey,
@@ -105,7 +105,7 @@ impl Controller {
 
     /// Without leader election, marks the ConfigMap that this installation has published with it.
     /// `serin status` would take the old Lease for an outage. A later renewal outdates the mark.
-    pub async fn abandon_published_sources(&self, leading: &Leading) -> Result<(), PassError> {
+    pub(crate) async fn abandon_published_sources(&self, leading: &Leading) -> Result<(), PassError> {
         // No two installations watch the same namespaces.
         let watched = self.sources_status().namespaces;
         for live in self.cluster.list_labelled(&Kind::CONFIG_MAP, None, SOURCES_LABEL).await? {

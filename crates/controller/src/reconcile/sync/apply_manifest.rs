@@ -33,9 +33,9 @@ const CONCURRENT_APPLIES: usize = 32;
 /// The result of a plan.
 pub(super) struct Applied {
     /// Whether everything was written and is owned by the source.
-    pub is_complete: bool,
+    pub(crate) is_complete: bool,
     /// An error after which the same write may succeed soon.
-    pub failure: Option<PassError>,
+    pub(crate) failure: Option<PassError>,
 }
 
 /// Whether a manifest is stored, or only checked.
@@ -47,7 +47,7 @@ pub(super) enum Sending {
 
 impl Source {
     /// Notes why Serin does not apply a manifest, and logs a new reason.
-    pub fn refuse(&self, key: &ObjectKey, why: &str) {
+    pub(crate) fn refuse(&self, key: &ObjectKey, why: &str) {
         if self.unapplied.set_refusal(key, Some(why.to_owned())) {
             event::source::not_owned(&self.options.name, key, why);
         }
@@ -57,7 +57,7 @@ impl Source {
 impl Controller {
     /// Reverts changes of one live object that is in git and is no agent, or deletes a copy that no
     /// version needs.
-    pub async fn sync_object(&self, leading: &Leading, key: &ObjectKey) -> Result<NextTasks, PassError> {
+    pub(crate) async fn sync_object(&self, leading: &Leading, key: &ObjectKey) -> Result<NextTasks, PassError> {
         let mut next = self.delete_unused_copy(leading, key).await?;
         for source in self.sources.iter() {
             let Some(loaded) = source.loaded() else { continue };
@@ -83,7 +83,7 @@ impl Controller {
     /// Applies the `manifest` of an agent, which is now `live`. Returns the applied agent, also
     /// with the fields that its CRD lacks. `None`: the manifest is refused, or the agent is being
     /// deleted.
-    pub async fn sync_agent(
+    pub(crate) async fn sync_agent(
         &self,
         leading: &Leading,
         source: &Source,
@@ -466,7 +466,7 @@ async fn take_over_and_apply(
 }
 
 /// An error about an object, with the name of that object.
-pub fn why_refused(key: &ObjectKey, error: &ClusterError) -> String {
+pub(crate) fn why_refused(key: &ObjectKey, error: &ClusterError) -> String {
     match error {
         ClusterError::Unavailable { why } if error.is_of_webhook() => format!("{key} was rejected: {why}"),
         error => error.to_string(),

@@ -71,7 +71,7 @@ impl Controller {
     }
 
     /// Whether the pods can get this content.
-    pub async fn has_content(
+    pub(crate) async fn has_content(
         &self,
         source: &Source,
         loaded: &LoadedCommit,
@@ -81,7 +81,7 @@ impl Controller {
     }
 
     /// An object with this content, from the cluster or from git.
-    pub async fn find_content(
+    pub(crate) async fn find_content(
         &self,
         source: &Source,
         loaded: &LoadedCommit,

@@ -14,11 +14,14 @@ use serin_manifest::rules::{KindRule, Namespaces, Rules};
 
 /// The kinds of which Serin watches only the objects of agents. A source can contain other objects
 /// of these kinds.
-pub const PARTLY_WATCHED: [Kind; 6] =
+pub(crate) const PARTLY_WATCHED: [Kind; 6] =
     [Kind::DEPLOYMENT, Kind::SERVICE, Kind::SERVICE_ACCOUNT, Kind::ROLE, Kind::ROLE_BINDING, Kind::SECRET];
 
 /// The live object of a manifest.
-pub async fn live_object(cluster: &dyn ClusterReader, key: &ObjectKey) -> Result<Option<Arc<Object>>, ClusterError> {
+pub(crate) async fn live_object(
+    cluster: &dyn ClusterReader,
+    key: &ObjectKey,
+) -> Result<Option<Arc<Object>>, ClusterError> {
     if PARTLY_WATCHED.contains(&key.kind) { cluster.get_unfiltered(key).await } else { cluster.get(key).await }
 }
 
@@ -39,7 +42,7 @@ pub(super) struct LiveReader<'a> {
 }
 
 impl<'a> LiveReader<'a> {
-    pub fn new(cluster: &'a dyn ClusterReader) -> Self {
+    pub(crate) fn new(cluster: &'a dyn ClusterReader) -> Self {
         Self { cluster, unread: BTreeMap::new(), unlisted: Vec::new() }
     }
 
@@ -48,7 +51,7 @@ impl<'a> LiveReader<'a> {
     ///
     /// # Errors
     /// If the server asks for a delay.
-    pub async fn keys(&mut self, kind: &Kind, namespaces: &Namespaces) -> Result<Vec<ObjectKey>, ClusterError> {
+    pub(crate) async fn keys(&mut self, kind: &Kind, namespaces: &Namespaces) -> Result<Vec<ObjectKey>, ClusterError> {
         let listed = match (self.cluster.keys(kind, None).await, namespaces) {
             (Err(ClusterError::Forbidden { .. }), Namespaces::Only(names)) => {
                 try_join_all(names.iter().map(|name| self.cluster.keys(kind, Some(name)))).await.map(|all| all.concat())
@@ -66,7 +69,12 @@ impl<'a> LiveReader<'a> {
     }
 
     /// The keys of the objects of `source` of a kind that is [`PARTLY_WATCHED`].
-    pub async fn hidden_keys(&self, kind: &Kind, source: &SourceName, namespaces: &Namespaces) -> Vec<ObjectKey> {
+    pub(crate) async fn hidden_keys(
+        &self,
+        kind: &Kind,
+        source: &SourceName,
+        namespaces: &Namespaces,
+    ) -> Vec<ObjectKey> {
         let (mut keys, label) = (Vec::new(), (SOURCE_LABEL, source.as_str()));
         for namespace in listed_in(namespaces) {
             // A source may allow a kind that it has never used, and that Serin may not list.
@@ -80,7 +88,7 @@ impl<'a> LiveReader<'a> {
     ///
     /// # Errors
     /// If the server asks for a delay.
-    pub async fn objects(&mut self, keys: &[ObjectKey]) -> Result<Vec<Arc<Object>>, ClusterError> {
+    pub(crate) async fn objects(&mut self, keys: &[ObjectKey]) -> Result<Vec<Arc<Object>>, ClusterError> {
         let mut live = Vec::new();
         for key in keys {
             // Each request without an answer takes its whole time limit.

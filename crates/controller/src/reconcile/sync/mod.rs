@@ -333,7 +333,7 @@ fn prune(loaded: &LoadedCommit) -> Prune {
 }
 
 /// The kinds whose live objects may have to be pruned, even if git contains none of them any more.
-pub const SYNCED_KINDS: [Kind; 6] = [
+pub(crate) const SYNCED_KINDS: [Kind; 6] = [
     Kind::CONFIG_MAP,
     Kind::PROMPT_PACK,
     Kind::PROVIDER,

@@ -48,7 +48,7 @@ impl Controller {
     }
 
     /// The manual changes that a sync will undo when the suspension of `agent` ends.
-    pub async fn spared_changes(&self, agent: &Object, loaded: &LoadedCommit) -> Vec<String> {
+    pub(crate) async fn spared_changes(&self, agent: &Object, loaded: &LoadedCommit) -> Vec<String> {
         let (is_spared, mut changes) = (self.spared_with(agent), Vec::new());
         let beside =
             Vec::from_iter(loaded.desired.objects.iter().filter(|(key, _)| key.namespace == agent.namespace()));

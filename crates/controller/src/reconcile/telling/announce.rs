@@ -55,7 +55,7 @@ impl Controller {
     }
 
     /// Posts the next commit whose rollouts have changed.
-    pub async fn announce(&self, leading: &Leading, source: &Source) -> Result<NextTasks, PassError> {
+    pub(crate) async fn announce(&self, leading: &Leading, source: &Source) -> Result<NextTasks, PassError> {
         let Some(host) = &source.host else { return Ok(NextTasks::default()) };
         let again = Task::Announce(source.options.name.clone());
         self.find_commits(source, host).await?;

@@ -31,14 +31,14 @@ const MAX_CASES: usize = 3;
 
 /// Where one rollout stands.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RolloutLine {
-    pub agent: AgentKey,
-    pub rollout: RolloutId,
+pub(crate) struct RolloutLine {
+    pub(crate) agent: AgentKey,
+    pub(crate) rollout: RolloutId,
     candidate: String,
-    pub state: CommitState,
+    pub(crate) state: CommitState,
     text: String,
     /// The result of `pairwise`, with the worst cases.
-    pub comparison: Option<PairwiseResult>,
+    pub(crate) comparison: Option<PairwiseResult>,
     /// The first cases that have failed it.
     failed: Vec<FailedCase>,
     /// How to overrule its verdict.
@@ -47,7 +47,7 @@ pub struct RolloutLine {
 
 impl RolloutLine {
     /// The line of the rollout in progress.
-    pub fn of_active(agent: &AgentKey, report: &RolloutReport) -> Option<Self> {
+    pub(crate) fn of_active(agent: &AgentKey, report: &RolloutReport) -> Option<Self> {
         let rollout = report.state.active.as_ref()?;
         let text = match report.step.filter(|_| report.phase == PhaseName::Stepping) {
             Some(at) => {
@@ -69,7 +69,7 @@ impl RolloutLine {
         })
     }
 
-    pub fn of_result(agent: &AgentKey, result: &RolloutResult, state: &RolloutState) -> Self {
+    pub(crate) fn of_result(agent: &AgentKey, result: &RolloutResult, state: &RolloutState) -> Self {
         let RolloutResult { rollout, candidate, rolled_back, detail, .. } = result;
         let outcome = if rolled_back.is_some() { RolloutOutcome::RolledBack } else { RolloutOutcome::Promoted };
         let reason = rolled_back.map(|reason| reason.to_string());
@@ -88,14 +88,14 @@ impl RolloutLine {
         Self { hint: rejected.and_then(|rejected| rejected.accept_hint(agent)), ..line }
     }
 
-    pub fn of_history(history: &RolloutHistory) -> Self {
+    pub(crate) fn of_history(history: &RolloutHistory) -> Self {
         let RolloutHistory { agent, rollout, outcome, reason, .. } = history;
         let verb = RolloutMode::from_stored(history.in_place).words().rejected;
         Self::of_outcome(agent, rollout, history.name(), *outcome, reason.as_deref(), Some(history.cause()), verb)
     }
 
     /// The same line with the worst cases in `history`, if that is of the same rollout.
-    pub fn with_comparison(self, history: Option<&RolloutHistory>) -> Self {
+    pub(crate) fn with_comparison(self, history: Option<&RolloutHistory>) -> Self {
         let Some(history) = history.filter(|it| it.rollout == self.rollout) else { return self };
         let comparison = history.comparisons().max_by_key(|it| (it.is_worse(), it.tally.losses));
         if self.state != CommitState::Failure || comparison.as_ref().is_some_and(PairwiseResult::is_worse) {
@@ -110,7 +110,7 @@ impl RolloutLine {
     }
 
     /// The same rollout, which has ended without a promotion or a rollback.
-    pub fn replaced(&self) -> Self {
+    pub(crate) fn replaced(&self) -> Self {
         Self::of_outcome(
             &self.agent,
             &self.rollout,
@@ -156,12 +156,12 @@ impl RolloutLine {
 }
 
 /// The rollout that the status of a commit is about.
-pub fn deciding_line(lines: &[RolloutLine]) -> Option<&RolloutLine> {
+pub(crate) fn deciding_line(lines: &[RolloutLine]) -> Option<&RolloutLine> {
     lines.iter().rev().max_by_key(|line| line.state)
 }
 
 /// The status of a commit with these rollouts. `None`: it has none.
-pub fn commit_status(cluster: &ClusterName, lines: &[RolloutLine]) -> Option<CommitStatus> {
+pub(crate) fn commit_status(cluster: &ClusterName, lines: &[RolloutLine]) -> Option<CommitStatus> {
     let RolloutLine { agent, state, text, .. } = deciding_line(lines)?;
     let promoted = lines.iter().filter(|line| line.state == CommitState::Success).count();
     let description = match lines.len() {
@@ -174,12 +174,12 @@ pub fn commit_status(cluster: &ClusterName, lines: &[RolloutLine]) -> Option<Com
 }
 
 /// The first line of the comment of a cluster, by which Serin finds it again.
-pub fn comment_mark(cluster: &ClusterName) -> String {
+pub(crate) fn comment_mark(cluster: &ClusterName) -> String {
     format!("<!-- serin/{cluster} -->\n")
 }
 
 /// The comment on a pull request with these rollouts.
-pub fn comment(cluster: &ClusterName, mut lines: Vec<RolloutLine>) -> String {
+pub(crate) fn comment(cluster: &ClusterName, mut lines: Vec<RolloutLine>) -> String {
     lines.sort_by_key(|line| Reverse(line.state));
     let row = |RolloutLine { agent, candidate, text, .. }: &RolloutLine| {
         table_row([&agent.to_string(), candidate, text], MAX_CELL)

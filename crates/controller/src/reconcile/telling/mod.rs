@@ -4,7 +4,7 @@
 //! [`Task::Notify`] wait for the servers. An outcome stays in the state of its agent until they
 //! have delivered it (`engine/rules/untold.rs`). All else is told at most once.
 
-pub mod commit_page;
+pub(crate) mod commit_page;
 mod announce;
 mod recipient;
 
@@ -47,13 +47,13 @@ pub struct Telling {
 }
 
 /// What a pass has found about an agent.
-pub struct AgentNews<'a> {
-    pub live: &'a Object,
-    pub report: &'a RolloutReport,
+pub(crate) struct AgentNews<'a> {
+    pub(crate) live: &'a Object,
+    pub(crate) report: &'a RolloutReport,
     /// The reason and the message of a problem that does not end by itself.
-    pub problem: Option<(String, String)>,
+    pub(crate) problem: Option<(String, String)>,
     /// Whether it is the first pass since the start, so that nothing is known to be new.
-    pub is_first: bool,
+    pub(crate) is_first: bool,
 }
 
 impl Telling {

@@ -25,7 +25,7 @@ const MAX_QUEUED: usize = 2_000;
 const CHAT_PACE: SignedDuration = SignedDuration::from_secs(1);
 
 pub struct Recipient {
-    pub name: String,
+    pub(crate) name: String,
     pub(super) filter: NotificationFilter,
     /// The time between two notifications.
     pace: SignedDuration,
@@ -42,7 +42,7 @@ struct Queue {
 }
 
 impl Recipient {
-    pub fn new(settings: &RecipientSettings) -> Self {
+    pub(crate) fn new(settings: &RecipientSettings) -> Self {
         let pace = if settings.kind == RecipientKind::Webhook { SignedDuration::ZERO } else { CHAT_PACE };
         let sender = Arc::new(HttpSender(settings.clone()));
         Self { pace, ..Self::with_sender(&settings.name, settings.filter.clone(), sender) }
@@ -77,7 +77,7 @@ impl Recipient {
 
 impl Controller {
     /// Sends the next notification of a recipient.
-    pub async fn notify(&self, leading: &Leading, name: &str) -> Result<NextTasks, PassError> {
+    pub(crate) async fn notify(&self, leading: &Leading, name: &str) -> Result<NextTasks, PassError> {
         let Some(recipient) = self.telling.recipients.iter().find(|it| it.name == name) else {
             return Ok(NextTasks::default());
         };

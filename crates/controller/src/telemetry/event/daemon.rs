@@ -7,7 +7,7 @@ use tracing::{debug, error, info, warn};
 use crate::telemetry::Metrics;
 use serin_base::ids::ClusterName;
 
-pub fn started(cluster: &ClusterName, sources: usize) {
+pub(crate) fn started(cluster: &ClusterName, sources: usize) {
     info!(version = env!("CARGO_PKG_VERSION"), %cluster, sources, "started");
 }
 
@@ -32,27 +32,27 @@ pub fn invalid_settings(problem: &str) {
 }
 
 /// `kind` is the metric label of the work queue's key.
-pub fn reconciled(metrics: &Metrics, kind: &'static str, key: &str, took: Duration) {
+pub(crate) fn reconciled(metrics: &Metrics, kind: &'static str, key: &str, took: Duration) {
     metrics.sync.pass_ended(kind, "ok", took);
     debug!(kind, key, seconds = took.as_secs_f64(), "reconciled");
 }
 
 /// A reconcile that failed.
-pub struct FailedReconcile<'a> {
+pub(crate) struct FailedReconcile<'a> {
     /// The metric label of the work queue's key.
-    pub kind: &'static str,
-    pub key: &'a str,
+    pub(crate) kind: &'static str,
+    pub(crate) key: &'a str,
     /// What Serin could not do, such as `cannot fetch`.
-    pub what: &'static str,
+    pub(crate) what: &'static str,
     /// The metric label of the error.
-    pub result: &'static str,
-    pub error: &'a str,
-    pub retry_in: Duration,
+    pub(crate) result: &'static str,
+    pub(crate) error: &'a str,
+    pub(crate) retry_in: Duration,
     /// Whether the reconcile before failed too.
-    pub is_repeated: bool,
+    pub(crate) is_repeated: bool,
 }
 
-pub fn reconcile_failed(metrics: &Metrics, failed: &FailedReconcile<'_>, took: Duration) {
+pub(crate) fn reconcile_failed(metrics: &Metrics, failed: &FailedReconcile<'_>, took: Duration) {
     let FailedReconcile { kind, key, what, result, error, retry_in, is_repeated } = *failed;
     metrics.sync.pass_ended(kind, result, took);
     let retry_seconds = retry_in.as_secs_f64();
@@ -65,7 +65,7 @@ pub fn reconcile_failed(metrics: &Metrics, failed: &FailedReconcile<'_>, took: D
     }
 }
 
-pub fn reconcile_panicked(
+pub(crate) fn reconcile_panicked(
     metrics: &Metrics,
     kind: &'static str,
     key: &str,

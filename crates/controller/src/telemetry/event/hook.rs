@@ -7,7 +7,7 @@ use serin_base::ids::SourceName;
 
 /// A delivery was answered. `source` is `None` if no source with a webhook has the requested name.
 /// `is_first_refusal` keeps strangers from filling the log.
-pub fn received(metrics: &Metrics, source: Option<&SourceName>, result: HookResult, is_first_refusal: bool) {
+pub(crate) fn received(metrics: &Metrics, source: Option<&SourceName>, result: HookResult, is_first_refusal: bool) {
     metrics.sync.hook_received(source, result);
     let result_label = result.as_str();
     let Some(source) = source else {
@@ -25,6 +25,6 @@ pub fn received(metrics: &Metrics, source: Option<&SourceName>, result: HookResu
 }
 
 /// The secret of a webhook cannot be read. Logged once, until it can.
-pub fn secret_unreadable(source: &SourceName, reason: &str) {
+pub(crate) fn secret_unreadable(source: &SourceName, reason: &str) {
     warn!(%source, reason, "cannot read the webhook secret; deliveries are refused until Serin can read it");
 }

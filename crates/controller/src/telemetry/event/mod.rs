@@ -12,10 +12,10 @@
 //! twice. No field may be named `message`, which is the key of the text in JSON.
 
 pub mod daemon;
-pub mod decision;
-pub mod hook;
-pub mod host;
-pub mod lease;
-pub mod rollout;
-pub mod source;
-pub mod status_branch;
+pub(crate) mod decision;
+pub(crate) mod hook;
+pub(crate) mod host;
+pub(crate) mod lease;
+pub(crate) mod rollout;
+pub(crate) mod source;
+pub(crate) mod status_branch;

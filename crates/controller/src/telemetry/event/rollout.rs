@@ -13,30 +13,37 @@ use serin_engine::{Awaited, StepPosition};
 use serin_manifest::decision::RollbackReason;
 use serin_measurement::records::TakenMeasurement;
 
-pub fn started(metrics: &Metrics, agent: &AgentKey, rollout: &RolloutId, candidate: &str, stable: &str) {
+pub(crate) fn started(metrics: &Metrics, agent: &AgentKey, rollout: &RolloutId, candidate: &str, stable: &str) {
     metrics.rollout.set_active(agent, true);
     metrics.rollout.set_weight(agent, Weight::ZERO);
     metrics.analysis.forget(agent);
     info!(%agent, %rollout, candidate, stable, "rollout started");
 }
 
-pub fn stable_without_agent(agent: &AgentKey) {
+pub(crate) fn stable_without_agent(agent: &AgentKey) {
     warn!(%agent, "the stable pods of a deleted agent serve without updates; set the replicas of its Deployment above 0");
 }
 
-pub fn namespace_not_allowed(agent: &AgentKey) {
+pub(crate) fn namespace_not_allowed(agent: &AgentKey) {
     warn!(%agent, "ignoring agent: it is not in git, and no source lists its namespace in `namespaces`");
 }
 
 /// `step` counts from 1.
-pub fn step_started(metrics: &Metrics, agent: &AgentKey, rollout: &RolloutId, step: usize, steps: usize, status: &str) {
+pub(crate) fn step_started(
+    metrics: &Metrics,
+    agent: &AgentKey,
+    rollout: &RolloutId,
+    step: usize,
+    steps: usize,
+    status: &str,
+) {
     // Also set here because the gauges are empty after a restart.
     metrics.rollout.set_active(agent, true);
     info!(%agent, %rollout, step, steps, status, "step started");
 }
 
 /// `step` counts from 1.
-pub fn step_completed(
+pub(crate) fn step_completed(
     metrics: &Metrics,
     agent: &AgentKey,
     rollout: &RolloutId,
@@ -49,11 +56,11 @@ pub fn step_completed(
 }
 
 /// Only for the metrics: the other events are logged.
-pub fn progressed(metrics: &Metrics, agent: &AgentKey, step: Option<StepPosition>, awaited: Option<Awaited>) {
+pub(crate) fn progressed(metrics: &Metrics, agent: &AgentKey, step: Option<StepPosition>, awaited: Option<Awaited>) {
     metrics.progress.set(agent, step, awaited);
 }
 
-pub fn measured(
+pub(crate) fn measured(
     metrics: &Metrics,
     agent: &AgentKey,
     rollout: &RolloutId,
@@ -71,7 +78,7 @@ pub fn measured(
 
 /// A metric has no value. `is_repeated`: the previous attempt failed too, so this one is only
 /// logged at the level `debug`.
-pub fn measurement_failed(metrics: &Metrics, agent: &AgentKey, metric: &str, error: &str, is_repeated: bool) {
+pub(crate) fn measurement_failed(metrics: &Metrics, agent: &AgentKey, metric: &str, error: &str, is_repeated: bool) {
     metrics.analysis.failed(agent, metric);
     if is_repeated {
         debug!(%agent, metric, error, "cannot measure, retrying");
@@ -81,28 +88,34 @@ pub fn measurement_failed(metrics: &Metrics, agent: &AgentKey, metric: &str, err
 }
 
 /// A run of an analysis has failed. The rollback, if any, follows.
-pub fn analysis_failed(metrics: &Metrics, agent: &AgentKey, rollout: &RolloutId, template: &str, why: &str) {
+pub(crate) fn analysis_failed(metrics: &Metrics, agent: &AgentKey, rollout: &RolloutId, template: &str, why: &str) {
     metrics.rollout.analysis_completed(agent, template, "fail");
     warn!(%agent, %rollout, template, why, "analysis failed");
 }
 
 /// The status message of a running rollout has changed.
-pub fn waiting(agent: &AgentKey, rollout: &RolloutId, status: &str) {
+pub(crate) fn waiting(agent: &AgentKey, rollout: &RolloutId, status: &str) {
     info!(%agent, %rollout, status, "rollout waiting");
 }
 
-pub fn weight_changed(metrics: &Metrics, agent: &AgentKey, rollout: &RolloutId, delivered: Weight, desired: Weight) {
+pub(crate) fn weight_changed(
+    metrics: &Metrics,
+    agent: &AgentKey,
+    rollout: &RolloutId,
+    delivered: Weight,
+    desired: Weight,
+) {
     metrics.rollout.set_weight(agent, delivered);
     info!(%agent, %rollout, delivered = delivered.percent(), desired = desired.percent(), "traffic weight changed");
 }
 
 /// All steps are done.
-pub fn promoting(agent: &AgentKey, rollout: &RolloutId, candidate: &str) {
+pub(crate) fn promoting(agent: &AgentKey, rollout: &RolloutId, candidate: &str) {
     info!(%agent, %rollout, candidate, "promoting");
 }
 
 /// Stable runs the promoted version and gets all traffic.
-pub fn promoted(metrics: &Metrics, agent: &AgentKey, rollout: &RolloutId, candidate: &str) {
+pub(crate) fn promoted(metrics: &Metrics, agent: &AgentKey, rollout: &RolloutId, candidate: &str) {
     metrics.rollout.promoted(agent);
     metrics.rollout.set_active(agent, false);
     metrics.rollout.set_weight(agent, Weight::ZERO);
@@ -110,7 +123,7 @@ pub fn promoted(metrics: &Metrics, agent: &AgentKey, rollout: &RolloutId, candid
 }
 
 /// A rollback has started: traffic and pods go back to stable.
-pub fn rolled_back(
+pub(crate) fn rolled_back(
     metrics: &Metrics,
     agent: &AgentKey,
     rollout: &RolloutId,
@@ -130,36 +143,36 @@ pub fn rolled_back(
 
 /// No rollout is active, and the status says why: how the last rollout ended, or what keeps the
 /// candidate from starting.
-pub fn not_started(agent: &AgentKey, status: &str) {
+pub(crate) fn not_started(agent: &AgentKey, status: &str) {
     info!(%agent, status, "no active rollout");
 }
 
 /// The first reconcile of an agent without an active rollout.
-pub fn idle(metrics: &Metrics, agent: &AgentKey) {
+pub(crate) fn idle(metrics: &Metrics, agent: &AgentKey) {
     metrics.rollout.set_active(agent, false);
     metrics.rollout.set_weight(agent, Weight::ZERO);
 }
 
-pub fn agent_deleted(metrics: &Metrics, agent: &AgentKey) {
+pub(crate) fn agent_deleted(metrics: &Metrics, agent: &AgentKey) {
     metrics.forget(agent);
     info!(%agent, "agent deleted");
 }
 
-pub fn drift_corrected(object: &ObjectKey, changes: &str) {
+pub(crate) fn drift_corrected(object: &ObjectKey, changes: &str) {
     warn!(%object, changes, "undid a manual change");
 }
 
 /// The rollout continues without the Kubernetes Event.
-pub fn event_not_recorded(agent: &AgentKey, error: &ClusterError) {
+pub(crate) fn event_not_recorded(agent: &AgentKey, error: &ClusterError) {
     warn!(%agent, %error, "cannot record an event");
 }
 
-pub fn credential_unreadable(secret: &ObjectKey, error: &ClusterError) {
+pub(crate) fn credential_unreadable(secret: &ObjectKey, error: &ClusterError) {
     warn!(%secret, %error, "cannot read the credential of a provider; pods are not replaced when it changes");
 }
 
 /// The API server rejects an object of the agent, such as its Deployment. The live object is left
 /// unchanged.
-pub fn workload_rejected(agent: &AgentKey, reason: &str) {
+pub(crate) fn workload_rejected(agent: &AgentKey, reason: &str) {
     warn!(%agent, reason, "the API server rejects an object of the agent, retrying");
 }

@@ -20,7 +20,7 @@ use serin_report::SourceStatus;
 const MAX_NAMES: usize = 10;
 
 /// `before` is `None` for the first fetch of this process.
-pub fn fetched(
+pub(crate) fn fetched(
     metrics: &Metrics,
     source: &SourceName,
     commit: &CommitSha,
@@ -39,17 +39,17 @@ pub fn fetched(
 }
 
 /// Only counted: the failed reconcile is logged.
-pub fn fetch_failed(metrics: &Metrics, source: &SourceName, error: &RepositoryError, took: Duration) {
+pub(crate) fn fetch_failed(metrics: &Metrics, source: &SourceName, error: &RepositoryError, took: Duration) {
     metrics.sync.fetched(source, error.kind(), took);
 }
 
 /// The first successful fetch after a failed one.
-pub fn fetch_recovered(source: &SourceName, failing_since: Timestamp) {
+pub(crate) fn fetch_recovered(source: &SourceName, failing_since: Timestamp) {
     info!(%source, %failing_since, "the repository can be fetched again");
 }
 
 /// The server returned a commit from before `pushed`, the last push of Serin. Logged once.
-pub fn older_commit_ignored(source: &SourceName, commit: &CommitSha, pushed: &CommitSha, wait: SignedDuration) {
+pub(crate) fn older_commit_ignored(source: &SourceName, commit: &CommitSha, pushed: &CommitSha, wait: SignedDuration) {
     let wait = render_duration(wait);
     info!(
         %source, %commit, %pushed,
@@ -60,7 +60,7 @@ pub fn older_commit_ignored(source: &SourceName, commit: &CommitSha, pushed: &Co
 
 /// Objects from invalid manifests are not applied. Logs only diagnostics that the commit loaded
 /// `before` did not have.
-pub fn manifests_loaded(
+pub(crate) fn manifests_loaded(
     metrics: &Metrics,
     source: &SourceName,
     commit: &CommitSha,
@@ -86,12 +86,18 @@ pub fn manifests_loaded(
     }
 }
 
-pub fn applied(metrics: &Metrics, source: &SourceName, object: &ObjectKey, verb: SyncVerb, commit: &CommitSha) {
+pub(crate) fn applied(metrics: &Metrics, source: &SourceName, object: &ObjectKey, verb: SyncVerb, commit: &CommitSha) {
     metrics.sync.wrote(source, verb, "ok");
     info!(%source, %object, %commit, "{}d", verb.as_str());
 }
 
-pub fn apply_failed(metrics: &Metrics, source: &SourceName, object: &ObjectKey, verb: SyncVerb, error: &ClusterError) {
+pub(crate) fn apply_failed(
+    metrics: &Metrics,
+    source: &SourceName,
+    object: &ObjectKey,
+    verb: SyncVerb,
+    error: &ClusterError,
+) {
     metrics.sync.wrote(source, verb, error.kind());
     let verb = verb.as_str();
     match error {
@@ -104,58 +110,58 @@ pub fn apply_failed(metrics: &Metrics, source: &SourceName, object: &ObjectKey, 
 }
 
 /// A policy warns of an object, or only the API server can evaluate it.
-pub fn policy_note(source: &SourceName, object: &ObjectKey, note: &str) {
+pub(crate) fn policy_note(source: &SourceName, object: &ObjectKey, note: &str) {
     warn!(%source, %object, "{note}");
 }
 
 /// Logged once, until the reason changes.
-pub fn not_owned(source: &SourceName, object: &ObjectKey, reason: &str) {
+pub(crate) fn not_owned(source: &SourceName, object: &ObjectKey, reason: &str) {
     warn!(%source, %object, reason, "not applied: the object is refused, or does not belong to this source");
 }
 
 /// Logged once, until the reason changes.
-pub fn pack_in_use(source: &SourceName, object: &ObjectKey, reason: &str) {
+pub(crate) fn pack_in_use(source: &SourceName, object: &ObjectKey, reason: &str) {
     warn!(%source, %object, reason, "not applied: agents use this version of the PromptPack");
 }
 
 /// Logged once, until the reason changes.
-pub fn not_pruned(source: &SourceName, object: &ObjectKey, reason: &str) {
+pub(crate) fn not_pruned(source: &SourceName, object: &ObjectKey, reason: &str) {
     info!(%source, %object, reason, "not pruned, although git does not contain the object any more");
 }
 
-pub fn skipped_changed(source: &SourceName, commit: &CommitSha, change: &str) {
+pub(crate) fn skipped_changed(source: &SourceName, commit: &CommitSha, change: &str) {
     warn!(%source, commit = commit.short(), change, "a skipped object has changed");
 }
 
 /// Nothing is pruned until the next full sync.
-pub fn history_unread(source: &SourceName, error: &RepositoryError) {
+pub(crate) fn history_unread(source: &SourceName, error: &RepositoryError) {
     warn!(%source, error = %Chain(error), "cannot read the earlier versions of an unreadable file; not pruning");
 }
 
 /// The next rollout of a followed Deployment tries again.
-pub fn history_not_fetched(source: &SourceName, error: &RepositoryError) {
+pub(crate) fn history_not_fetched(source: &SourceName, error: &RepositoryError) {
     warn!(%source, error = %Chain(error), "cannot fetch the history of the branch");
 }
 
 /// The commit would delete too many objects.
-pub fn prune_stopped(source: &SourceName, commit: &CommitSha, reason: &str) {
+pub(crate) fn prune_stopped(source: &SourceName, commit: &CommitSha, reason: &str) {
     warn!(%source, %commit, reason, "not pruning");
 }
 
 /// Logged once, until the clusters change.
-pub fn rivals_found(source: &SourceName, rivals: &[ClusterName]) {
+pub(crate) fn rivals_found(source: &SourceName, rivals: &[ClusterName]) {
     if let Some((problem, hint)) = SourceStatus::rivalry(rivals) {
         warn!(%source, hint, "{problem}");
     }
 }
 
 /// `serin status` shows an old state of the sources.
-pub fn state_not_published(error: &str) {
+pub(crate) fn state_not_published(error: &str) {
     warn!(error, "cannot publish the state of the sources for `serin status`, retrying");
 }
 
 /// The settings do not contain `source` any more. Logged once, until its objects change.
-pub fn orphaned(source: &str, objects: &BTreeSet<ObjectKey>) {
+pub(crate) fn orphaned(source: &str, objects: &BTreeSet<ObjectKey>) {
     let mut names: Vec<String> = objects.iter().take(MAX_NAMES).map(ToString::to_string).collect();
     if objects.len() > MAX_NAMES {
         names.push("...".to_owned());

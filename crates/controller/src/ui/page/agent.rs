@@ -76,7 +76,7 @@ impl AgentDetails {
     }
 
     /// The commits whose subjects are shown.
-    pub fn named_commits(&self) -> BTreeSet<CommitSha> {
+    pub(crate) fn named_commits(&self) -> BTreeSet<CommitSha> {
         let decisions = self.view.iter().flat_map(|view| &view.decisions).flat_map(|decision| &decision.commit);
         self.commits_of_rollout().into_iter().map(|(_, commit)| commit).chain(decisions).cloned().collect()
     }

@@ -10,18 +10,18 @@ use serin_report::history::RolloutHistory;
 use serin_report::times::span;
 
 /// Some rollouts of an agent, newest first.
-pub struct AgentPast {
+pub(crate) struct AgentPast {
     /// `None`: the agent was deleted.
-    pub health: Option<AgentHealth>,
-    pub rollouts: Vec<RolloutHistory>,
-    pub paging: Paging,
+    pub(crate) health: Option<AgentHealth>,
+    pub(crate) rollouts: Vec<RolloutHistory>,
+    pub(crate) paging: Paging,
     /// What could not be read.
-    pub notes: Vec<String>,
+    pub(crate) notes: Vec<String>,
 }
 
 #[derive(Template)]
 #[template(path = "history.html")]
-pub struct HistoryPage<'a> {
+pub(crate) struct HistoryPage<'a> {
     frame: &'a PageFrame,
     agent: &'a AgentKey,
     health: Option<StateBadge>,
@@ -29,7 +29,7 @@ pub struct HistoryPage<'a> {
 }
 
 impl<'a> HistoryPage<'a> {
-    pub fn new(frame: &'a PageFrame, agent: &'a AgentKey, past: &'a AgentPast) -> Self {
+    pub(crate) fn new(frame: &'a PageFrame, agent: &'a AgentKey, past: &'a AgentPast) -> Self {
         Self { frame, agent, health: past.health.map(StateBadge::of_health), past }
     }
 }

@@ -28,7 +28,7 @@ pub(super) fn rollout_path(agent: &AgentKey, rollout: &RolloutId) -> String {
 }
 
 /// The permanent address of a rollout, or of the agent if there is none. `public` is `ui.url`.
-pub fn rollout_url(public: &Url, agent: &AgentKey, rollout: Option<&RolloutId>) -> String {
+pub(crate) fn rollout_url(public: &Url, agent: &AgentKey, rollout: Option<&RolloutId>) -> String {
     let path = rollout.map_or_else(|| agent_path(agent), |rollout| rollout_path(agent, rollout));
     format!("{}/{path}", public.as_str().trim_end_matches('/'))
 }
@@ -39,7 +39,7 @@ pub struct RepositoryLinks(String);
 
 impl RepositoryLinks {
     /// `page` is the address of the repository on a configured host.
-    pub fn of_page(page: String) -> Self {
+    pub(crate) fn of_page(page: String) -> Self {
         Self(page)
     }
 

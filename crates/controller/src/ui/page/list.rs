@@ -15,7 +15,7 @@ const MAX_NAMESPACES: usize = 300;
 /// One page of the agents.
 #[derive(Template)]
 #[template(path = "list.html")]
-pub struct ListPage<'a> {
+pub(crate) struct ListPage<'a> {
     frame: &'a PageFrame,
     query: &'a ListQuery,
     tiles: Vec<Tile>,
@@ -33,7 +33,7 @@ struct Tile {
 }
 
 impl<'a> ListPage<'a> {
-    pub fn new(
+    pub(crate) fn new(
         frame: &'a PageFrame,
         all: &'a AgentOverview,
         query: &'a ListQuery,

@@ -29,11 +29,13 @@ use serin_report::{AgentHealth, RolloutOutcome};
 
 pub use agent::{AgentDetails, AgentPage};
 pub use cases::CaseList;
-pub use history::{AgentPast, HistoryPage};
-pub use links::{RepositoryLinks, rollout_url};
-pub use list::ListPage;
-pub use overview::{AgentOverview, ListedAgent};
-pub use query::{ListQuery, Paging};
+pub(crate) use history::{AgentPast, HistoryPage};
+pub use links::RepositoryLinks;
+pub(crate) use links::rollout_url;
+pub(crate) use list::ListPage;
+pub(crate) use overview::AgentOverview;
+pub use overview::ListedAgent;
+pub(crate) use query::{ListQuery, Paging};
 pub use report::{MetricVerdict, ReportPage, ReportVerdict};
 pub use responses::ChangeTables;
 
@@ -126,8 +128,8 @@ fn cause(rollout: &RolloutHistory) -> String {
 /// A request that has no view.
 #[derive(Template)]
 #[template(path = "error.html")]
-pub struct ErrorPage<'a> {
-    pub frame: &'a PageFrame,
-    pub title: &'a str,
-    pub message: String,
+pub(crate) struct ErrorPage<'a> {
+    pub(crate) frame: &'a PageFrame,
+    pub(crate) title: &'a str,
+    pub(crate) message: String,
 }

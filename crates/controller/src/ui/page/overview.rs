@@ -17,38 +17,38 @@ use serin_report::{RolloutOutcome, RolloutStart};
 /// All agents, and what is wrong apart from them.
 #[derive(Default)]
 pub struct AgentOverview {
-    pub by_name: BTreeMap<AgentKey, Arc<ListedAgent>>,
+    pub(crate) by_name: BTreeMap<AgentKey, Arc<ListedAgent>>,
     /// The agents that need a person come first. The further order is from bad to good health, then
     /// by name.
-    pub by_urgency: Vec<Arc<ListedAgent>>,
-    pub warnings: Vec<String>,
+    pub(crate) by_urgency: Vec<Arc<ListedAgent>>,
+    pub(crate) warnings: Vec<String>,
     /// Why the agents may be old.
-    pub outdated: Option<String>,
+    pub(crate) outdated: Option<String>,
     /// The status branch that they are from, and the time of its last commit.
-    pub written: Option<(BranchName, Timestamp)>,
-    pub links: BTreeMap<SourceName, RepositoryLinks>,
+    pub(crate) written: Option<(BranchName, Timestamp)>,
+    pub(crate) links: BTreeMap<SourceName, RepositoryLinks>,
     /// The config branch of each source.
-    pub branches: BTreeMap<SourceName, BranchName>,
+    pub(crate) branches: BTreeMap<SourceName, BranchName>,
 }
 
 impl AgentOverview {
-    pub fn with_agents(self, by_name: BTreeMap<AgentKey, Arc<ListedAgent>>) -> Self {
+    pub(crate) fn with_agents(self, by_name: BTreeMap<AgentKey, Arc<ListedAgent>>) -> Self {
         let mut by_urgency: Vec<_> = by_name.values().cloned().collect();
         by_urgency.sort_by_key(|agent| Reverse((agent.outlook.needs_person, agent.view.health)));
         Self { by_name, by_urgency, ..self }
     }
 
-    pub fn get(&self, agent: &AgentKey) -> Option<&Arc<ListedAgent>> {
+    pub(crate) fn get(&self, agent: &AgentKey) -> Option<&Arc<ListedAgent>> {
         self.by_name.get(agent)
     }
 }
 
 /// One agent, without what only its history knows.
 pub struct ListedAgent {
-    pub view: AgentView,
+    pub(crate) view: AgentView,
     pub(super) outlook: AgentOutlook,
     /// The start of its rollout in progress. Only the cluster has it.
-    pub start: Option<RolloutStart>,
+    pub(crate) start: Option<RolloutStart>,
 }
 
 impl ListedAgent {
@@ -56,7 +56,7 @@ impl ListedAgent {
         Self { outlook: view.outlook(), view, start }
     }
 
-    pub fn source(&self) -> Option<SourceName> {
+    pub(crate) fn source(&self) -> Option<SourceName> {
         self.view.status.labels.get(SOURCE_LABEL).map(SourceName::new)
     }
 

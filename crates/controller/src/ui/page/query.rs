@@ -36,7 +36,7 @@ impl StatusFilter {
 
 /// The query of a URL. An empty text selects all.
 #[derive(Clone, Debug, Default)]
-pub struct ListQuery {
+pub(crate) struct ListQuery {
     pub(super) search: String,
     pub(super) namespace: String,
     pub(super) status: Option<(&'static str, StatusFilter)>,
@@ -45,14 +45,14 @@ pub struct ListQuery {
 }
 
 /// Where a page is in its list.
-pub struct Paging {
+pub(crate) struct Paging {
     /// The numbers of its first and its last item, from 1.
     pub(super) first: usize,
     pub(super) last: usize,
     pub(super) total: usize,
     /// The queries of its neighbours.
     pub(super) previous: Option<String>,
-    pub next: Option<String>,
+    pub(crate) next: Option<String>,
 }
 
 impl ListQuery {
@@ -60,7 +60,7 @@ impl ListQuery {
     ///
     /// # Errors
     /// What is wrong with a value.
-    pub fn parse(query: &str) -> Result<Self, String> {
+    pub(crate) fn parse(query: &str) -> Result<Self, String> {
         let mut parsed = Self::default();
         for (name, value) in parse(query.as_bytes()).filter(|(_, value)| !value.is_empty()) {
             let invalid = |rule: &str| format!("Invalid value {value:?} for {name}: must be {rule}.");
@@ -108,14 +108,14 @@ impl ListQuery {
     }
 
     /// The agents on the page.
-    pub fn select<'a>(&self, all: &'a AgentOverview) -> (Vec<&'a Arc<ListedAgent>>, Paging) {
+    pub(crate) fn select<'a>(&self, all: &'a AgentOverview) -> (Vec<&'a Arc<ListedAgent>>, Paging) {
         let mut found = self.found(all);
         found.retain(|agent| self.status.is_none_or(|(_, filter)| filter.has(agent)));
         self.page_of(found, AGENTS_PER_PAGE)
     }
 
     /// The items on the page, if each page has `size`.
-    pub fn page_of<T>(&self, all: Vec<T>, size: usize) -> (Vec<T>, Paging) {
+    pub(crate) fn page_of<T>(&self, all: Vec<T>, size: usize) -> (Vec<T>, Paging) {
         let (total, before) = (all.len(), self.skipped.saturating_mul(size).min(all.len()));
         let items: Vec<T> = all.into_iter().skip(before).take(size).collect();
         let (url, last) = (|skipped| Self { skipped, ..self.clone() }.to_url(), before + items.len());

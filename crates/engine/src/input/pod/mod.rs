@@ -1,7 +1,7 @@
 //! The state of one pod, and how its containers have ended.
 
 #[cfg(test)]
-pub mod tests;
+pub(crate) mod tests;
 
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
@@ -35,17 +35,17 @@ const KILLED: [i64; 2] = [137, 143];
 /// A pod of an agent.
 pub struct Pod<'a> {
     pub object: &'a Object,
-    pub side: AgentSide,
-    pub state: PodState,
+    pub(crate) side: AgentSide,
+    pub(crate) state: PodState,
     /// When it got this state. For a pod that has never been ready, when it was created.
-    pub since: Timestamp,
+    pub(crate) since: Timestamp,
     /// The largest `restartCount` of its containers.
     pub restarts: u32,
 }
 
 /// The state of a pod.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PodState {
+pub(crate) enum PodState {
     /// No node has room for it.
     Unschedulable,
     /// It has never been ready.
@@ -63,8 +63,8 @@ pub enum PodState {
 
 /// The end of a container.
 pub struct ContainerExit {
-    pub at: Option<Timestamp>,
-    pub is_by_probe: bool,
+    pub(crate) at: Option<Timestamp>,
+    pub(crate) is_by_probe: bool,
     /// Such as `container runtime was killed by its liveness probe`. Without the last message of
     /// the container, which may have anything in it.
     pub words: String,
@@ -80,7 +80,7 @@ impl<'a> Pod<'a> {
     }
 
     /// Like [`Self::read`], for a pod without the track label.
-    pub fn read_as(object: &'a Object, side: AgentSide, now: Timestamp) -> Option<Self> {
+    pub(crate) fn read_as(object: &'a Object, side: AgentSide, now: Timestamp) -> Option<Self> {
         let is_over_limit = exceeded_limit(object).is_some();
         if has_ended(object) && !is_over_limit || end_of_termination(object).is_some_and(|end| now >= end) {
             return None;
@@ -124,24 +124,24 @@ impl<'a> Pod<'a> {
 
     /// Whether its loss of readiness may be an outdated report of the kubelet: it has been down for
     /// less than [`SHORTEST_OUTAGE`], and no container has stopped.
-    pub fn may_be_outdated(&self, now: Timestamp) -> bool {
+    pub(crate) fn may_be_outdated(&self, now: Timestamp) -> bool {
         self.state == PodState::Down && now.duration_since(self.since).abs() < SHORTEST_OUTAGE && !self.has_stopped()
     }
 
     /// When a pod that has just lost its readiness is certain to be down.
-    pub fn down_at(&self) -> Option<Timestamp> {
+    pub(crate) fn down_at(&self) -> Option<Timestamp> {
         let has_been_ready = matches!(self.state, PodState::Ready | PodState::Down);
         (has_been_ready && is_unready(self.object)).then(|| after(self.since, SHORTEST_OUTAGE))
     }
 
     /// When a ready pod is certain to have recovered. While the kubelet restarts a container, it
     /// can report the old one as ready for a moment.
-    pub fn recovered_at(&self) -> Option<Timestamp> {
+    pub(crate) fn recovered_at(&self) -> Option<Timestamp> {
         (self.state == PodState::Ready).then(|| after(self.since, REPORTING_DELAY))
     }
 
     /// Whether a container has ended, and has not been started again.
-    pub fn has_stopped(&self) -> bool {
+    pub(crate) fn has_stopped(&self) -> bool {
         let has_ended = |container: &Value| {
             container.pointer("/state/terminated").is_some()
                 || container.pointer("/state/waiting").is_some() && container.pointer("/lastState/terminated").is_some()
@@ -152,7 +152,7 @@ impl<'a> Pod<'a> {
     /// Turns a `Starting` pod into a `Down` one if it existed at `all_ready_at`, when all pods were
     /// ready. After the kubelet has initialized a pod again, its conditions no longer show that it
     /// was ready.
-    pub fn knowing(self, all_ready_at: Option<Timestamp>) -> Self {
+    pub(crate) fn knowing(self, all_ready_at: Option<Timestamp>) -> Self {
         let was_ready = self.state == PodState::Starting && all_ready_at.is_some_and(|at| self.since <= at);
         let lost_at = condition(self.object, "Ready").and_then(|ready| time(&ready["lastTransitionTime"]));
         match lost_at.filter(|_| was_ready && unready_containers(self.object).next().is_some()) {
@@ -162,7 +162,7 @@ impl<'a> Pod<'a> {
     }
 
     /// When a terminating pod no longer counts, even if its node never confirms its end.
-    pub fn end_of_termination(&self) -> Option<Timestamp> {
+    pub(crate) fn end_of_termination(&self) -> Option<Timestamp> {
         end_of_termination(self.object)
     }
 
@@ -184,7 +184,7 @@ impl<'a> Pod<'a> {
 
     /// The last exit of a container, read as part of an outage that began at `since`. Unlike
     /// [`Self::exit`], this recognizes a kill by a probe after the pod is ready again.
-    pub fn exit_in_outage(&self, since: Timestamp) -> Option<ContainerExit> {
+    pub(crate) fn exit_in_outage(&self, since: Timestamp) -> Option<ContainerExit> {
         let down = Self { state: PodState::Down, since, ..*self };
         containers(self.object).filter_map(|container| down.exit_of(container)).max_by_key(|exit| exit.at)
     }
@@ -229,13 +229,13 @@ impl<'a> Pod<'a> {
     }
 
     /// Why a pod is down although all its containers run.
-    pub fn failed_probe(&self) -> String {
+    pub(crate) fn failed_probe(&self) -> String {
         let name = unready_containers(self.object).find_map(|container| container["name"].as_str());
         format!("container {} has failed its readiness probe", name.unwrap_or_default())
     }
 
     /// Why the kubelet does not report a pod as ready yet, if a container already runs.
-    pub fn awaited_probe(&self) -> Option<String> {
+    pub(crate) fn awaited_probe(&self) -> Option<String> {
         self.object.condition("ContainersReady").filter(|ready| ready["reason"] == "ContainersNotReady")?;
         let container = unready_containers(self.object).find(|container| container["state"].get("running").is_some());
         let probe = if container?["started"] == false { "startup" } else { "readiness" };
@@ -244,7 +244,7 @@ impl<'a> Pod<'a> {
     }
 
     /// The image that the kubelet cannot pull, and why.
-    pub fn failed_pull(&self) -> Option<(&'a str, &'a str)> {
+    pub(crate) fn failed_pull(&self) -> Option<(&'a str, &'a str)> {
         // The kubelet alternates between these reasons.
         let is_failing = |container: &&Value| {
             ["ErrImagePull", "ImagePullBackOff"].iter().any(|reason| container["state"]["waiting"]["reason"] == *reason)
@@ -255,7 +255,7 @@ impl<'a> Pod<'a> {
     }
 
     /// When one of its containers last started, and so may have pulled its tag.
-    pub fn last_container_start(&self) -> Timestamp {
+    pub(crate) fn last_container_start(&self) -> Timestamp {
         let statuses = self.object.at("/status/containerStatuses").and_then(Value::as_array).into_iter().flatten();
         let runs = statuses.flat_map(|status| [&status["state"]["running"], &status["lastState"]["terminated"]]);
         runs.filter_map(|run| time(&run["startedAt"])).max().unwrap_or_else(|| created(self.object))
@@ -263,14 +263,14 @@ impl<'a> Pod<'a> {
 
     /// Since when the kubelet has tried to run the pod, if a container cannot start or keeps
     /// crashing. A container that only starts slowly is running.
-    pub fn broken_since(&self) -> Option<Timestamp> {
+    pub(crate) fn broken_since(&self) -> Option<Timestamp> {
         let is_broken = matches!(self.state, PodState::Starting | PodState::Down) && has_broken_container(self.object);
         let started = self.object.at("/status/startTime").and_then(time);
         is_broken.then(|| started.map_or(self.since, |started| started.max(self.since)))
     }
 
     /// How long the containers of a ready pod have needed, without the time behind a gate.
-    pub fn start_duration(&self) -> Option<SignedDuration> {
+    pub(crate) fn start_duration(&self) -> Option<SignedDuration> {
         let of_containers =
             self.object.condition("ContainersReady").and_then(|ready| time(&ready["lastTransitionTime"]));
         (self.state == PodState::Ready)
@@ -278,7 +278,7 @@ impl<'a> Pod<'a> {
     }
 
     /// Whether its containers have been started, and it is not ready.
-    pub fn runs_unready(&self) -> bool {
+    pub(crate) fn runs_unready(&self) -> bool {
         let has_run = |container: &Value| {
             container["state"].get("waiting").is_none_or(|waiting| waiting["reason"] == "CrashLoopBackOff")
         };

@@ -8,12 +8,12 @@ use serin_api::names::TRACK_LABEL;
 use serin_api::pods::needs_controller;
 use serin_base::object::Object;
 
-pub fn at(second: i64) -> Timestamp {
+pub(crate) fn at(second: i64) -> Timestamp {
     Timestamp::from_second(1_000_000 + second).unwrap()
 }
 
 /// A pod from second 0, whose readiness has last changed at this second.
-pub fn pod(is_ready: bool, changed: i64, mut container: Value) -> Object {
+pub(crate) fn pod(is_ready: bool, changed: i64, mut container: Value) -> Object {
     let condition = |kind, is_true: bool, second| json!({"type": kind, "status": if is_true { "True" } else { "False" }, "lastTransitionTime": at(second)});
     container["name"] = "runtime".into();
     let probe = json!({"periodSeconds": 20, "failureThreshold": 6});
@@ -30,7 +30,7 @@ pub fn pod(is_ready: bool, changed: i64, mut container: Value) -> Object {
 }
 
 /// A container that has run from second 2, and has been started again.
-pub fn restarted(code: i64, reason: &str, second: i64) -> Value {
+pub(crate) fn restarted(code: i64, reason: &str, second: i64) -> Value {
     let end = json!({"exitCode": code, "reason": reason, "startedAt": at(2), "finishedAt": at(second)});
     json!({"restartCount": 1, "state": {"running": {"startedAt": at(second)}}, "lastState": {"terminated": end}})
 }

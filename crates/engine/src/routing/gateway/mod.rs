@@ -233,7 +233,12 @@ impl Router for GatewayApi {
 }
 
 /// Copies the split from the `live` route of the user to its `manifest`.
-pub fn keep_owned_fields(of: LiveSplit<'_>, routing: Option<&GatewayRouting>, manifest: &mut Object, live: &Object) {
+pub(crate) fn keep_owned_fields(
+    of: LiveSplit<'_>,
+    routing: Option<&GatewayRouting>,
+    manifest: &mut Object,
+    live: &Object,
+) {
     let routing = routing.filter(|it| live.is_of(&Kind::HTTP_ROUTE) && it.http_route.as_deref() == Some(live.name()));
     if let Some((routing, weight)) = routing.and_then(|it| Some((it, it.weight(of.agent, live)?))) {
         let split = of.split(weight, added_rules(of.agent, live));

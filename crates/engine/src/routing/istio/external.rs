@@ -18,7 +18,7 @@ pub(super) const MODE: &str = "external";
 
 /// The routes of the user that may send traffic to the candidate. The rollout has recorded some,
 /// and the spec can name others if a person has changed it since.
-pub fn in_use(state: &RolloutState, spec: Option<&AgentRuntime>) -> Vec<IstioRouting> {
+pub(crate) fn in_use(state: &RolloutState, spec: Option<&AgentRuntime>) -> Vec<IstioRouting> {
     let of_spec = spec.and_then(|spec| spec.rollout.as_ref()?.external_routing()).cloned();
     let Some(routing) = state.routing() else { return of_spec.into_iter().collect() };
     let Some(of_rollout) = routing.settings(MODE) else { return Vec::new() };
@@ -27,7 +27,7 @@ pub fn in_use(state: &RolloutState, spec: Option<&AgentRuntime>) -> Vec<IstioRou
 }
 
 /// Why Serin cannot split the traffic with the objects of the user. `None` if it can.
-pub fn problem(world: &World, routing: &IstioRouting) -> Option<String> {
+pub(crate) fn problem(world: &World, routing: &IstioRouting) -> Option<String> {
     if !is_installed(world) {
         return Some("mode external needs Istio: the CRDs of networking.istio.io/v1 are not installed, or Serin has no permission to read them".to_owned());
     }
@@ -42,7 +42,7 @@ pub(super) fn virtual_service<'a>(world: &'a World, routing: &IstioRouting) -> O
 }
 
 /// Whether the listed routes can do without subsets.
-pub fn can_fall_back(world: &World, routing: &IstioRouting) -> bool {
+pub(crate) fn can_fall_back(world: &World, routing: &IstioRouting) -> bool {
     let Some(plain) = PlainDestinations::of(&world.agent, routing) else { return false };
     virtual_service(world, routing).is_some_and(|routes| plain.are_in_all_routes(routes))
 }
@@ -72,7 +72,7 @@ fn check_routes(world: &World, routing: &IstioRouting, virtual_service: &Object)
 }
 
 /// Why the weights in the routes of the user may have no effect.
-pub fn why_uncertain(world: &World, routing: &IstioRouting) -> Option<String> {
+pub(crate) fn why_uncertain(world: &World, routing: &IstioRouting) -> Option<String> {
     let virtual_service = virtual_service(world, routing)?;
     let (agent, key) = (service_key(&world.agent), virtual_service.key());
     // Istio takes the first route that matches.

@@ -37,7 +37,7 @@ pub(super) fn live_routes(agent: &Object, object: &Object) -> Option<LiveRoutes>
 }
 
 /// Why Istio cannot split the traffic of the agent. `None` if it can.
-pub fn why_unavailable(world: &World, spec: &AgentRuntime) -> Option<String> {
+pub(crate) fn why_unavailable(world: &World, spec: &AgentRuntime) -> Option<String> {
     why_outside(world, spec)
         .or_else(|| why_taken(world, spec))
         .or_else(|| service::why_not_split(world))
@@ -51,7 +51,7 @@ pub(super) fn is_expected(world: &World, spec: &AgentRuntime) -> bool {
 
 /// Whether an agent uses this mode, or has fallen back only because of its Service or another
 /// DestinationRule. In both cases, callers depend on its waypoint and its hosts.
-pub fn is_in_use(agent: &AgentContext<'_>) -> bool {
+pub(crate) fn is_in_use(agent: &AgentContext<'_>) -> bool {
     let Ok(routing) = &agent.routing else { return false };
     let world = agent.world;
     let spec = &agent.spec;
@@ -71,7 +71,7 @@ fn named_waypoint(spec: &AgentRuntime) -> Option<&str> {
 }
 
 /// Why some callers may not follow the routes of Serin.
-pub fn why_uncertain(world: &World, spec: &AgentRuntime) -> Option<String> {
+pub(crate) fn why_uncertain(world: &World, spec: &AgentRuntime) -> Option<String> {
     let (agent, hosts) = (service_key(&world.agent), hosts(world, spec));
     if !hosts.iter().any(|host| is_service_of(&agent, host)) {
         return Some(format!("calls to the Service are not split; add {:?} to mesh.hosts", agent.name));
@@ -145,7 +145,7 @@ pub(super) fn released(world: &World, spec: Option<&AgentRuntime>) -> Option<Obj
 
 /// The DestinationRule and the VirtualService for a split, in the order in which to apply them.
 /// Without a split, all pods get the same share.
-pub fn render(agent: &AgentContext<'_>, split: Option<&Split>) -> Option<[Object; 2]> {
+pub(crate) fn render(agent: &AgentContext<'_>, split: Option<&Split>) -> Option<[Object; 2]> {
     let world = agent.world;
     let (name, host) = (routes(&agent.key.name), &agent.service.name);
     let key = |kind| ObjectKey::new(kind, &agent.key.namespace, &name);
@@ -210,6 +210,6 @@ pub fn render(agent: &AgentContext<'_>, split: Option<&Split>) -> Option<[Object
 }
 
 /// `spec.rollout.trafficRouting.mesh`.
-pub fn mesh_routing(spec: &AgentRuntime) -> Option<&MeshRouting> {
+pub(crate) fn mesh_routing(spec: &AgentRuntime) -> Option<&MeshRouting> {
     Some(&spec.rollout.as_ref()?.traffic_routing.as_ref()?.mesh)
 }

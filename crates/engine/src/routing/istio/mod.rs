@@ -8,7 +8,7 @@
 //! | `bypasses`, `findings` | who does not get the weight, and what the status says |
 
 mod bypasses;
-pub mod external;
+pub(crate) mod external;
 mod findings;
 mod injection;
 mod lookups;
@@ -44,7 +44,7 @@ use serin_base::object::{Kind, Object, ObjectKey};
 use serin_workload::WorkloadSettings;
 
 pub use subsets::{hidden_policy, version_subsets};
-pub use user_objects::{keep_owned_fields, replaced_load_balancer};
+pub(crate) use user_objects::{keep_owned_fields, replaced_load_balancer};
 
 /// How often the namespace and the objects around the routes are read while they matter.
 const NAMESPACE_RETRY: SignedDuration = SignedDuration::from_mins(1);

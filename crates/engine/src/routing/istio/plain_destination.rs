@@ -13,41 +13,41 @@ use serin_base::ids::AgentKey;
 use serin_base::object::{Object, items};
 
 /// The plain destinations in the listed routes of an agent.
-pub struct PlainDestinations<'a> {
+pub(crate) struct PlainDestinations<'a> {
     service: AgentKey,
     routing: &'a IstioRouting,
 }
 
 impl<'a> PlainDestinations<'a> {
     /// `None`: for this agent, a plain destination is like any other.
-    pub fn of(agent: &Object, routing: &'a IstioRouting) -> Option<Self> {
+    pub(crate) fn of(agent: &Object, routing: &'a IstioRouting) -> Option<Self> {
         Preset::of(agent).safeguards().avoids_subsets.then(|| Self { service: service_key(agent), routing })
     }
 
     /// Whether each listed route has one.
-    pub fn are_in_all_routes(&self, virtual_service: &Object) -> bool {
+    pub(crate) fn are_in_all_routes(&self, virtual_service: &Object) -> bool {
         let mut routes = self.routing.listed_routes(virtual_service);
         self.is_named(virtual_service) && routes.all(|route| self.positions(route).is_some())
     }
 
     /// Whether one of them gets requests.
-    pub fn are_used(&self, virtual_service: &Object) -> bool {
+    pub(crate) fn are_used(&self, virtual_service: &Object) -> bool {
         let mut used = self.routing.listed_routes(virtual_service).flat_map(used_destinations);
         self.is_named(virtual_service) && used.any(|destination| self.is_plain(destination))
     }
 
     /// Whether the listed routes exist, and use their subsets.
-    pub fn are_disabled(&self, virtual_service: &Object) -> bool {
+    pub(crate) fn are_disabled(&self, virtual_service: &Object) -> bool {
         self.routing.weight(virtual_service).is_some() && !self.are_used(virtual_service)
     }
 
     /// Gives their weight to the stable subset.
-    pub fn disable(&self, virtual_service: &mut Object) {
+    pub(crate) fn disable(&self, virtual_service: &mut Object) {
         self.edit_routes(virtual_service, |destinations, at| move_weight(destinations, at.plain, at.stable));
     }
 
     /// Gives them the weight of the stable subset.
-    pub fn enable(&self, virtual_service: &mut Object) {
+    pub(crate) fn enable(&self, virtual_service: &mut Object) {
         self.edit_routes(virtual_service, |destinations, at| move_weight(destinations, at.stable, at.plain));
     }
 

@@ -23,7 +23,7 @@ use serin_base::object::{Kind, Object};
 
 /// The load balancer that `stickySession` replaces, to be recorded before the first change. It
 /// stays recorded until the DestinationRule has it back.
-pub fn replaced_load_balancer(agent: &AgentContext<'_>, state: &RolloutState) -> Option<ReplacedLoadBalancer> {
+pub(crate) fn replaced_load_balancer(agent: &AgentContext<'_>, state: &RolloutState) -> Option<ReplacedLoadBalancer> {
     match (&state.load_balancer, sticky_session(agent, state)) {
         (None, None) => None,
         (None, Some((destination_rule, hash_on))) => {
@@ -104,7 +104,7 @@ pub(super) fn released(world: &World, RoutedAgent { state, spec, .. }: RoutedAge
 /// Copies the split and the hash from a `live` object to its `manifest`. `sticky_session` has the
 /// name of the DestinationRule and the header. If git sends the traffic to another host, the fields
 /// are no longer the agent's.
-pub fn keep_owned_fields(
+pub(crate) fn keep_owned_fields(
     of: LiveSplit<'_>,
     routings: &[IstioRouting],
     sticky_session: Option<(&str, &str)>,

@@ -4,7 +4,7 @@
 //! [`IsolationRules`] in a file of its own.
 
 mod readiness_gate;
-pub mod selector;
+pub(crate) mod selector;
 
 use crate::input::context::AgentContext;
 use crate::input::routes::narrowed_service;
@@ -46,13 +46,13 @@ pub(super) fn rules(agent: &AgentContext<'_>) -> &'static dyn IsolationRules {
 }
 
 /// See [`IsolationRules::is_due`].
-pub fn is_due(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> bool {
+pub(crate) fn is_due(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> bool {
     rules(agent).is_due(agent, rollout)
 }
 
 /// Whether the isolation may have ended a moment ago, so that proxies do not know the candidate's
 /// pod yet.
-pub fn may_have_ended(agent: &AgentContext<'_>) -> bool {
+pub(crate) fn may_have_ended(agent: &AgentContext<'_>) -> bool {
     agent.routes_effective_at().is_some()
         && agent.steps().iter().any(|step| has_conversations(agent, step) == Some(true))
 }
@@ -65,7 +65,7 @@ pub(super) fn has_conversations(agent: &AgentContext<'_>, step: &Step) -> Option
 }
 
 /// Whether the candidate has to be hidden from the callers of the Service now.
-pub fn must_hide(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>) -> bool {
+pub(crate) fn must_hide(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>) -> bool {
     if is_always_narrowed(agent, rollout) {
         return false;
     }
@@ -96,7 +96,7 @@ pub fn must_hide(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>) -> b
 }
 
 /// Creates no pod before the Service hides it, and removes a hidden pod before its Deployment.
-pub fn keep_hidden(
+pub(crate) fn keep_hidden(
     agent: &AgentContext<'_>,
     rollout: Option<&ActiveRollout>,
     targets: DeploymentTargets,

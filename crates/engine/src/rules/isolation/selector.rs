@@ -65,13 +65,13 @@ impl IsolationRules for BySelector {
 }
 
 /// Lets a Service select only stable.
-pub fn hide_candidate(service: &mut Object) {
+pub(crate) fn hide_candidate(service: &mut Object) {
     service.set(&["spec", "selector", TRACK_LABEL], AgentSide::Stable.label());
 }
 
 /// Like `hide_candidate`, and marks the Service to say that users still reach the candidate through
 /// a gateway.
-pub fn hide_candidate_beside_gateway(service: &mut Object) {
+pub(crate) fn hide_candidate_beside_gateway(service: &mut Object) {
     hide_candidate(service);
     service.set(&["metadata", "annotations", BESIDE_GATEWAY_ANNOTATION], "true");
 }

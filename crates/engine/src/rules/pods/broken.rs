@@ -11,7 +11,7 @@ use serin_workload::AgentSide;
 
 /// When the candidate has failed, if its pods go on as they do now. `None`: no pod definitely
 /// fails, or the agent has no deadline for that.
-pub fn deadline(agent: &AgentContext<'_>, record: &PodRecord) -> Option<Timestamp> {
+pub(crate) fn deadline(agent: &AgentContext<'_>, record: &PodRecord) -> Option<Timestamp> {
     let allowed = agent.safeguards.failure_deadline?;
     // Pods that have recovered fail the candidate only with another kill after the deadline.
     let counts = |it: &Instability| it.recovered.is_none() || it.is_overdue(allowed, agent.now);
@@ -19,7 +19,7 @@ pub fn deadline(agent: &AgentContext<'_>, record: &PodRecord) -> Option<Timestam
 }
 
 /// Like [`deadline`], but assumes that pods that have recovered will fail again.
-pub fn earliest_deadline(agent: &AgentContext<'_>, record: &PodRecord) -> Option<Timestamp> {
+pub(crate) fn earliest_deadline(agent: &AgentContext<'_>, record: &PodRecord) -> Option<Timestamp> {
     Some(after(broken_since(agent, record.repeated_failures())?, agent.safeguards.failure_deadline?))
 }
 

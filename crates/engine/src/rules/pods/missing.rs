@@ -29,8 +29,8 @@ const RECOVERY_TIME: SignedDuration = SignedDuration::from_mins(2);
 const MAX_CHARS: usize = 500;
 
 /// Why pods are missing.
-pub struct MissingPods {
-    pub reason: Reason,
+pub(crate) struct MissingPods {
+    pub(crate) reason: Reason,
     /// What is wrong, such as `pods of stable cannot be scheduled`.
     topic: String,
     words: String,
@@ -45,7 +45,7 @@ impl MissingPods {
     }
 
     /// The message for people. `before` is the last one, which stays if it says the same.
-    pub fn message(&self, before: Option<&str>) -> String {
+    pub(crate) fn message(&self, before: Option<&str>) -> String {
         let words = shorten(&one_line(&self.words), MAX_CHARS);
         let message = if words.is_empty() { self.topic.clone() } else { format!("{}: {words}", self.topic) };
         let is_same =
@@ -54,7 +54,7 @@ impl MissingPods {
     }
 
     /// Whether it has lasted for [`PATIENCE`].
-    pub fn is_lasting(&self, now: Timestamp) -> bool {
+    pub(crate) fn is_lasting(&self, now: Timestamp) -> bool {
         elapsed(self.since, now) >= PATIENCE
     }
 
@@ -65,13 +65,13 @@ impl MissingPods {
 }
 
 /// Why a version lacks pods. `None`: it has all, or they are on their way.
-pub fn of_version(agent: &AgentContext<'_>, side: AgentSide) -> Option<MissingPods> {
+pub(crate) fn of_version(agent: &AgentContext<'_>, side: AgentSide) -> Option<MissingPods> {
     let shown = causes(agent, side).into_iter().filter(|cause| agent.now >= cause.shown_at());
     shown.min_by_key(|cause| (!cause.is_lasting(agent.now), cause.reason != Reason::PodsFailing))
 }
 
 /// The condition `PodsReady`. `None`: the agent has its pods, or they are on their way.
-pub fn to_report(agent: &AgentContext<'_>, record: &PodRecord) -> Option<MissingPods> {
+pub(crate) fn to_report(agent: &AgentContext<'_>, record: &PodRecord) -> Option<MissingPods> {
     let long_ago = |reason, topic: String| MissingPods::new(reason, topic, "", Timestamp::MIN);
     let restarting = restarting_pod(agent).and_then(|pod| {
         let cause = with_restarts(&pod.exit()?.words, pod.restarts);
@@ -95,7 +95,7 @@ pub fn to_report(agent: &AgentContext<'_>, record: &PodRecord) -> Option<Missing
 }
 
 /// When [`to_report`] changes without a change of a pod.
-pub fn next_change(agent: &AgentContext<'_>) -> Option<Timestamp> {
+pub(crate) fn next_change(agent: &AgentContext<'_>) -> Option<Timestamp> {
     let causes = [AgentSide::Stable, AgentSide::Candidate].into_iter().flat_map(|side| causes(agent, side));
     let times = causes.flat_map(|cause| [cause.shown_at(), after(cause.since, PATIENCE)]);
     times.chain(restarting_pod(agent).map(|pod| after(pod.since, RECOVERY_TIME))).filter(|at| *at > agent.now).min()

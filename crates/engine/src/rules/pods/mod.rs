@@ -9,12 +9,12 @@
 //! | `surge` | a rollout without extra pods |
 //! | `registration` | pods that a load balancer may not know yet |
 
-pub mod broken;
-pub mod missing;
-pub mod registration;
-pub mod room;
+pub(crate) mod broken;
+pub(crate) mod missing;
+pub(crate) mod registration;
+pub(crate) mod room;
 mod stability;
-pub mod surge;
+pub(crate) mod surge;
 
 use jiff::Timestamp;
 
@@ -28,7 +28,7 @@ use serin_api::workload::floating_tags;
 use serin_workload::AgentSide;
 
 /// When the pods have to be evaluated again, even if none of them changes.
-pub fn next_change(agent: &AgentContext<'_>, record: &PodRecord) -> Option<Timestamp> {
+pub(crate) fn next_change(agent: &AgentContext<'_>, record: &PodRecord) -> Option<Timestamp> {
     let deadline = agent.progress_deadline();
     let versions = [(AgentSide::Candidate, &record.failures.candidate), (AgentSide::Stable, &record.failures.stable)];
     let unstable = versions.into_iter().filter_map(|(side, pods)| Some((side, pods.instability.as_ref()?)));

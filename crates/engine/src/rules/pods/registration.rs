@@ -22,13 +22,13 @@ fn configured_delay(agent: &AgentContext<'_>) -> Option<SignedDuration> {
     parse_duration(agent.edited_object().annotation(REGISTRATION_DELAY_ANNOTATION)?).ok()
 }
 
-pub fn delay(agent: &AgentContext<'_>) -> SignedDuration {
+pub(crate) fn delay(agent: &AgentContext<'_>) -> SignedDuration {
     let default = pod_source(&agent.world.agent).template().map(|_| agent.safeguards.registration_delay);
     configured_delay(agent).or(default).unwrap_or_default()
 }
 
 /// What to record next. `None`: no pod of this rollout waits for a load balancer.
-pub fn exposure(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Option<Exposure> {
+pub(crate) fn exposure(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Option<Exposure> {
     if delay(agent).is_zero() || rollout.routing.has_routes() || matches!(rollout.phase, Phase::RollingBack { .. }) {
         return None;
     }
@@ -49,7 +49,7 @@ pub fn exposure(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Option<Exp
 }
 
 /// How many available pods of a version the load balancer may not know yet.
-pub fn unregistered(agent: &AgentContext<'_>, record: &PodRecord, side: AgentSide) -> u32 {
+pub(crate) fn unregistered(agent: &AgentContext<'_>, record: &PodRecord, side: AgentSide) -> u32 {
     let Some(Exposure { since: Some(since), restarted_at }) = record.placement.exposure else { return 0 };
     let is_due = |time| agent.now >= after(time, delay(agent));
     let available = agent.deployment(side).map_or(0, |deployment| deployment.available);
@@ -66,7 +66,7 @@ pub fn unregistered(agent: &AgentContext<'_>, record: &PodRecord, side: AgentSid
 }
 
 /// Each version keeps one pod for each unregistered pod of the other.
-pub fn keep_pods(agent: &AgentContext<'_>, record: &PodRecord, targets: DeploymentTargets) -> DeploymentTargets {
+pub(crate) fn keep_pods(agent: &AgentContext<'_>, record: &PodRecord, targets: DeploymentTargets) -> DeploymentTargets {
     let keep = |target: DeploymentTarget, side, other| {
         let present = agent.deployment(side).map_or(0, |deployment| deployment.desired).min(agent.total_replicas());
         target.at_least(present.min(target.replicas() + unregistered(agent, record, other)))

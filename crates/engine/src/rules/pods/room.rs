@@ -19,7 +19,7 @@ use serin_base::ids::Weight;
 use serin_workload::AgentSide;
 
 /// How many pods of the agent fit. `None`: no limit is known, or no pod of the agent will leave.
-pub fn measure(agent: &AgentContext<'_>) -> Option<u32> {
+pub(crate) fn measure(agent: &AgentContext<'_>) -> Option<u32> {
     let recorded = agent.state.pods.room;
     if agent.pods.is_none() {
         return recorded.filter(|_| !agent.world.deployments_are_current);
@@ -35,13 +35,13 @@ pub fn measure(agent: &AgentContext<'_>) -> Option<u32> {
 }
 
 /// When a terminating or a starting pod stops counting, even if it stays.
-pub fn next_change(agent: &AgentContext<'_>, record: &PodRecord) -> Option<Timestamp> {
+pub(crate) fn next_change(agent: &AgentContext<'_>, record: &PodRecord) -> Option<Timestamp> {
     let starts = agent.all_pods().filter_map(end_of_start).filter(|end| *end > agent.now);
     record.room.and_then(|_| agent.all_pods().filter_map(|pod| pod.end_of_termination()).chain(starts).min())
 }
 
 /// Whether a pod may never become ready, so that nothing should wait for it.
-pub fn is_stuck(agent: &AgentContext<'_>, pod: &Pod<'_>) -> bool {
+pub(crate) fn is_stuck(agent: &AgentContext<'_>, pod: &Pod<'_>) -> bool {
     end_of_start(pod).is_some_and(|end| end <= agent.now)
 }
 
@@ -51,31 +51,31 @@ fn end_of_start(pod: &Pod<'_>) -> Option<Timestamp> {
 }
 
 /// Whether a version lacks pods because no node or no quota has room for them.
-pub fn is_lacking(agent: &AgentContext<'_>, record: &PodRecord, side: AgentSide) -> bool {
+pub(crate) fn is_lacking(agent: &AgentContext<'_>, record: &PodRecord, side: AgentSide) -> bool {
     record.room.is_some()
         || agent.deployment(side).is_some_and(Deployment::is_over_quota)
         || agent.pods_of(side).any(|pod| pod.state == PodState::Unschedulable)
 }
 
 /// Whether a quota refuses the candidate's next pod, and no pod is about to free room.
-pub fn is_full(agent: &AgentContext<'_>) -> bool {
+pub(crate) fn is_full(agent: &AgentContext<'_>) -> bool {
     let is_refused = agent.candidate_deployment.as_ref().is_some_and(Deployment::is_over_quota);
     is_refused && agent.state.pods.room.is_some() && !is_being_freed(agent)
 }
 
 /// Whether a pod is leaving, or has left room that no other pod has taken yet.
-pub fn is_being_freed(agent: &AgentContext<'_>) -> bool {
+pub(crate) fn is_being_freed(agent: &AgentContext<'_>) -> bool {
     is_any_terminating(agent) || agent.state.pods.room.is_some_and(|room| taking_room(agent) < room)
 }
 
 /// Whether stable may have asked for fewer pods than the agent needs.
-pub fn limits_stable(agent: &AgentContext<'_>, record: &PodRecord) -> bool {
+pub(crate) fn limits_stable(agent: &AgentContext<'_>, record: &PodRecord) -> bool {
     record.room.is_some() && !agent.has_all_stable_pods(agent.total_replicas())
 }
 
 /// Gives the quota of stable pods that do not work to a candidate that lacks pods. A plain
 /// Deployment removes such pods first, too. `needed` is the candidate's target without any limit.
-pub fn make_way(
+pub(crate) fn make_way(
     agent: &AgentContext<'_>,
     rollout: &ActiveRollout,
     needed: u32,
@@ -107,7 +107,7 @@ pub fn make_way(
 }
 
 /// Lowers the targets to the pods that fit.
-pub fn limit(
+pub(crate) fn limit(
     agent: &AgentContext<'_>,
     rollout: Option<&ActiveRollout>,
     record: &PodRecord,
@@ -162,7 +162,7 @@ fn taking_room(agent: &AgentContext<'_>) -> u32 {
     count(agent.all_pods().chain(&agent.inherited_pods).filter(|pod| pod.state != PodState::OverLimit))
 }
 
-pub fn is_any_terminating(agent: &AgentContext<'_>) -> bool {
+pub(crate) fn is_any_terminating(agent: &AgentContext<'_>) -> bool {
     agent.all_pods().any(|pod| pod.state == PodState::Terminating)
 }
 

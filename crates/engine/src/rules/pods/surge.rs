@@ -19,7 +19,7 @@ fn limits(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Option<UpdateLim
 }
 
 /// The next value of `PodPlacement::cannot_surge`.
-pub fn is_impossible(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &PodRecord) -> bool {
+pub(crate) fn is_impossible(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &PodRecord) -> bool {
     let is_lacking = |side| room::is_lacking(agent, record, side);
     record.placement.cannot_surge
         || limits(agent, rollout).is_some()
@@ -27,7 +27,7 @@ pub fn is_impossible(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: 
 }
 
 /// How many serving pods the agent may lack, to make room for new ones.
-pub fn may_lack(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &PodRecord) -> u32 {
+pub(crate) fn may_lack(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &PodRecord) -> u32 {
     limits(agent, rollout)
         .filter(|it| it.max_surge == 0 || record.placement.cannot_surge)
         .map_or(0, |it| it.max_unavailable)
@@ -35,7 +35,7 @@ pub fn may_lack(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &PodR
 
 /// Lets one version shrink first, and the other grow only into that room. `keep` is the rule that
 /// can hold pods back in between.
-pub fn avoid(
+pub(crate) fn avoid(
     agent: &AgentContext<'_>,
     rollout: &ActiveRollout,
     record: &PodRecord,

@@ -16,7 +16,7 @@ mod changes;
 mod check;
 pub(super) mod health;
 mod probe;
-pub mod readiness;
+pub(crate) mod readiness;
 mod release;
 mod schedule;
 mod unguarded;
@@ -28,8 +28,8 @@ use crate::state::recorded::RolloutState;
 use check::CheckTests;
 use serin_manifest::decision::RollbackReason;
 
-pub use probe::is_message_pending;
-pub use release::{is_at_rest, is_observable};
+pub(crate) use probe::is_message_pending;
+pub(crate) use release::{is_at_rest, is_observable};
 
 /// Opens and ends the checks of the stable pods that Serin runs, and sends their test message.
 pub(super) fn watch_stable(agent: &AgentContext<'_>, next: &mut Transition) {

@@ -154,7 +154,7 @@ fn find_test(agent: &AgentContext<'_>, is_wanted: impl Fn(&Metric) -> bool) -> O
 }
 
 /// Whether a test message is due after a restart, or after stable has missed an answer.
-pub fn is_message_pending(agent: &AgentContext<'_>, next: &Transition) -> bool {
+pub(crate) fn is_message_pending(agent: &AgentContext<'_>, next: &Transition) -> bool {
     let has_missed = next.state.pods.running.stable_check.as_ref().is_some_and(|check| check.has_missed());
     let pods = stable_pods(agent, &next.state, next.waiting.as_ref());
     let is_pending = match time_of_message(agent, &next.state, pods) {

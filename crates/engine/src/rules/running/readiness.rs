@@ -25,7 +25,7 @@ const RESTART_TIME: SignedDuration = SignedDuration::from_secs(30);
 
 /// From good to bad.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Readiness {
+pub(crate) enum Readiness {
     Ready,
     /// `what` follows the words "waiting for".
     Waiting {
@@ -41,7 +41,7 @@ pub enum Readiness {
 }
 
 /// The worst state of all workloads.
-pub fn of_app(agent: &AgentContext<'_>, check: &ReleaseCheck) -> Readiness {
+pub(crate) fn of_app(agent: &AgentContext<'_>, check: &ReleaseCheck) -> Readiness {
     if let Some(why) = &agent.world.app_error {
         let what = format!("the API server to return the workloads of the app ({why})");
         return if agent.now < after(check.since, agent.progress_deadline()) {
@@ -79,7 +79,7 @@ pub(in crate::rules) fn step_outcome(agent: &AgentContext<'_>) -> Option<StepOut
 }
 
 /// The workload of an agent in place.
-pub fn of_own(agent: &AgentContext<'_>, check: &ReleaseCheck) -> Readiness {
+pub(crate) fn of_own(agent: &AgentContext<'_>, check: &ReleaseCheck) -> Readiness {
     let Some(own) = agent.world.app.as_ref().and_then(|app| app.own.as_ref()) else { return Readiness::Ready };
     match own.progress(agent.now) {
         UpdateProgress::NoReplicas => waiting(agent, format!("{} to have replicas", own.name())),

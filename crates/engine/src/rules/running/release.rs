@@ -168,13 +168,13 @@ fn note_failure(state: &RolloutState, check: &mut ReleaseCheck) {
 }
 
 /// Whether the spec and the workloads belong to one whole release.
-pub fn is_observable(agent: &AgentContext<'_>, state: &RolloutState) -> bool {
+pub(crate) fn is_observable(agent: &AgentContext<'_>, state: &RolloutState) -> bool {
     let is_partial = state.delivery().is_some_and(|delivery| delivery.partial.is_some());
     let is_read = agent.world.deployments_are_current && agent.world.app_error.is_none();
     agent.is_synced() && is_read && !agent.is_settling() && !is_partial
 }
 
-pub fn is_at_rest(agent: &AgentContext<'_>, state: &RolloutState) -> bool {
+pub(crate) fn is_at_rest(agent: &AgentContext<'_>, state: &RolloutState) -> bool {
     state.active.is_none() && agent.candidate.is_none()
 }
 

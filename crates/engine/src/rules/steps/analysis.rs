@@ -89,7 +89,7 @@ fn continue_run(
 }
 
 /// How often a metric with this `failureLimit` has failed when the analysis fails, for a message.
-pub fn beyond_limit(limit: u32) -> String {
+pub(crate) fn beyond_limit(limit: u32) -> String {
     match limit {
         0 => String::new(),
         limit => format!(" in {} measurements (failureLimit is {limit})", limit.saturating_add(1)),

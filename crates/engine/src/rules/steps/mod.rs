@@ -3,7 +3,7 @@
 //!
 //! To add a kind:
 //!
-//! 1. [`Step`] is released, so give it a successor with the new variant (see `released`). Parse the
+//! 1. Add a variant to [`Step`]. Parse the
 //!    step in `api/agent/agent_runtime.rs`, and add it to the CRD.
 //! 2. Add a file here. The compiler finds each `match` that has to consider the new kind.
 //! 3. Add what the step reads to the `World`, which `reconcile/agent/observe.rs` fills. A step that
@@ -12,9 +12,9 @@
 //!    that field must stay readable.
 //! 5. Add a [`WaitReason`] for each thing that it waits for.
 
-pub mod analysis;
+pub(crate) mod analysis;
 pub(super) mod pause;
-pub mod pods;
+pub(crate) mod pods;
 mod set_weight;
 
 use crate::facts::Fact;
@@ -33,7 +33,7 @@ use serin_workload::AgentSide;
 
 /// Runs the current step and updates its progress. Every kind of step needs available pods of the
 /// candidate.
-pub fn run(
+pub(crate) fn run(
     agent: &AgentContext<'_>,
     rollout: &ActiveRollout,
     step: &Step,
@@ -82,7 +82,7 @@ pub fn run(
 
 /// Call this if the current step cannot run. Stops the timer of a pause whose weight is not
 /// delivered.
-pub fn hold(agent: &AgentContext<'_>, rollout: &ActiveRollout, progress: &StepProgress, record: &mut PodRecord) {
+pub(crate) fn hold(agent: &AgentContext<'_>, rollout: &ActiveRollout, progress: &StepProgress, record: &mut PodRecord) {
     let step = rollout.steps.get(progress.steps_done).and_then(Step::read);
     if matches!(step, Some(Step::Pause(Pause::For(_)))) && !pause::is_delivered(agent, rollout, record) {
         record.timers.pause_stopped.stop(agent.now);

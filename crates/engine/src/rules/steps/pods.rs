@@ -24,7 +24,7 @@ use serin_measurement::cases::StableResult;
 use serin_workload::AgentSide;
 
 /// Checks the candidate's pods. Done when at least `needed` pods are available.
-pub fn check(
+pub(crate) fn check(
     agent: &AgentContext<'_>,
     rollout: &ActiveRollout,
     needed: u32,
@@ -109,7 +109,7 @@ pub fn check(
 }
 
 /// No step ends and nothing is promoted while the candidate is unstable.
-pub fn hold_if_unstable(agent: &AgentContext<'_>, record: &PodRecord, outcome: StepOutcome) -> StepOutcome {
+pub(crate) fn hold_if_unstable(agent: &AgentContext<'_>, record: &PodRecord, outcome: StepOutcome) -> StepOutcome {
     let Some(instability) = &record.failures.candidate.instability else { return outcome };
     let needed = instability.calm_needed(AgentSide::Candidate, agent.progress_deadline());
     let of_stable = if record.failures.stable.instability.is_some() { "; pods of stable have failed too" } else { "" };

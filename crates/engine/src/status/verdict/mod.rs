@@ -118,7 +118,7 @@ pub enum VerdictState {
 }
 
 impl VerdictCause {
-    pub fn state(self) -> VerdictState {
+    pub(crate) fn state(self) -> VerdictState {
         match self {
             Self::NotObserved
             | Self::Interrupted
@@ -207,7 +207,7 @@ pub struct ReleaseVerdict {
     pub message: String,
     /// What a person can do about it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub next: Vec<String>,
+    pub(crate) next: Vec<String>,
     /// The problems that do not keep it from being live.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,

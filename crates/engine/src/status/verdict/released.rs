@@ -12,7 +12,7 @@ use serin_api::workload::referenced_kind;
 const KIND: ConditionType = ConditionType::Released;
 
 /// The message while a change settles.
-pub const JUST_CHANGED: &str = "the Deployment or its ConfigMaps have just changed";
+pub(crate) const JUST_CHANGED: &str = "the Deployment or its ConfigMaps have just changed";
 
 /// The same for any kind of workload.
 pub const WORKLOAD_JUST_CHANGED: &str = "the workload or its ConfigMaps have just changed";

@@ -29,7 +29,8 @@ use crate::schema::validate::{NamedSchemas, validate_json};
 use crate::syntax::{CheckRule, Diagnostic, Lines, MAX_DIAGNOSTICS, Node, Position, Snippet};
 
 pub(super) use in_manifests::check_packs;
-pub use in_manifests::{has_invalid_candidate, place_in_manifest};
+pub use in_manifests::has_invalid_candidate;
+pub use in_manifests::place_in_manifest;
 
 /// The variable that selects one of several prompts, and its default.
 const PROMPT_VARIABLE: (&str, &str) = ("OMNIA_PROMPT_NAME", "default");

@@ -36,7 +36,6 @@ use self::syntax::{SyntaxKind, SyntaxNode};
 /// Why a file was not edited.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub struct Blocked {
-    /// The file.
     pub file: TreePath,
     /// The line, from 1, if the reason is on one line.
     pub line: Option<u64>,
@@ -215,7 +214,6 @@ fn objects(data: &Value) -> Vec<(Option<usize>, Object)> {
 }
 
 impl ObjectInFile<'_> {
-    /// The object.
     pub fn object(&self) -> &Object {
         &self.object
     }
@@ -233,7 +231,7 @@ impl ObjectInFile<'_> {
     ///
     /// # Errors
     /// As [`Self::replace`].
-    pub fn copy(&self, new: &Object) -> Result<String, Blocked> {
+    pub(crate) fn copy(&self, new: &Object) -> Result<String, Blocked> {
         let (place, new) = (&self.place, new.clone().into_value());
         if place.item.is_some() {
             return Ok(render::document(&new, place.file));

@@ -107,11 +107,11 @@ impl TryLedger {
         }
     }
 
-    pub fn compare_with(&mut self, earlier: EarlierFailures) {
+    pub(crate) fn compare_with(&mut self, earlier: EarlierFailures) {
         self.earlier = Some(earlier);
     }
 
-    pub fn unpassed_names(&self) -> BTreeSet<String> {
+    pub(crate) fn unpassed_names(&self) -> BTreeSet<String> {
         let unpassed = self.records.values().filter(|record| !self.finding(record).is_pass());
         unpassed.map(|record| record.name.clone()).collect()
     }

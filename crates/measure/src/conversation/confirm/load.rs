@@ -30,7 +30,7 @@ pub(super) struct LoadSample {
     pub(super) has_error: bool,
 }
 
-pub struct LoadLimit {
+pub(crate) struct LoadLimit {
     width: usize,
     /// Whether the app has been overloaded, so that the limit no longer doubles.
     is_cautious: bool,

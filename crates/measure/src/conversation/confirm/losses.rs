@@ -35,9 +35,9 @@ pub(super) const SEES_LITTLE: &str = "both versions give one text to most messag
 /// What `compareResponses` needs besides the tries.
 #[derive(Clone, Default)]
 pub struct ResponseRules {
-    pub waived: BTreeSet<Loss>,
+    pub(crate) waived: BTreeSet<Loss>,
     /// In place, they take the place of stable.
-    pub remembered: Option<RememberedResponses>,
+    pub(crate) remembered: Option<RememberedResponses>,
 }
 
 /// What the tries so far show.
@@ -162,7 +162,7 @@ impl TryLedger {
     }
 
     /// What a later release in place is compared with. `ids` has the ID of each case.
-    pub fn responses_to_remember(&self, ids: &[String]) -> RememberedResponses {
+    pub(crate) fn responses_to_remember(&self, ids: &[String]) -> RememberedResponses {
         let first = BTreeMap::from_iter(
             self.records.iter().filter_map(|(number, record)| Some((*number, &record.responses.first()?.candidate))),
         );

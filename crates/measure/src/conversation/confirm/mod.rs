@@ -35,12 +35,13 @@ use super::{
 };
 use crate::no_value::NoValue;
 use crate::{Observation, Places};
+pub use burst::ErrorBursts;
+pub use burst::OUTAGE_WAIT;
 use burst::OtherFindings;
-pub use burst::{ErrorBursts, OUTAGE_WAIT};
-pub use ledger::TryLedger;
-pub use load::LoadLimit;
+pub(crate) use ledger::TryLedger;
+pub(crate) use load::LoadLimit;
 pub use losses::ResponseRules;
-pub use running::EarlierFailures;
+pub(crate) use running::EarlierFailures;
 use serin_api::VerdictRule;
 use serin_api::analysis::conversation::TestCase;
 use serin_api::analysis::responses::Loss;

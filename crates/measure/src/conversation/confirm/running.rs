@@ -7,7 +7,7 @@ use super::case_record::CaseRecord;
 use serin_api::analysis::confirm::CaseFinding;
 
 /// The names of the cases that the last good release has failed. `None`: this run finds them.
-pub struct EarlierFailures(pub Option<BTreeSet<String>>);
+pub(crate) struct EarlierFailures(pub(crate) Option<BTreeSet<String>>);
 
 impl EarlierFailures {
     /// What it means that a case keeps failing. Only a wrong answer breaks a case, because an

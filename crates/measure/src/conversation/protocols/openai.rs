@@ -115,7 +115,7 @@ async fn completion_of(
 }
 
 /// The text of a completion. Empty if the model only calls tools.
-pub fn content(completion: &Value) -> Option<String> {
+pub(crate) fn content(completion: &Value) -> Option<String> {
     let message = completion["choices"][0].get("message")?;
     Some(
         message["content"]
@@ -127,7 +127,7 @@ pub fn content(completion: &Value) -> Option<String> {
 }
 
 /// The texts in a list of parts, without reasoning.
-pub fn joined(parts: &Value) -> String {
+pub(crate) fn joined(parts: &Value) -> String {
     parts
         .as_array()
         .into_iter()

@@ -1,5 +1,6 @@
 mod histories;
 #[path = "../../../../test-support/src/random.rs"]
+#[expect(unreachable_pub, reason = "the crate of this file depends on more than these tests need")]
 mod random;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -6,16 +6,16 @@ use serin_git::merge_file;
 
 /// The versions of a file that a revert compares.
 #[derive(Clone, Copy)]
-pub struct RevertedTexts<Text> {
+pub(crate) struct RevertedTexts<Text> {
     /// Before the failed commit.
-    pub good: Text,
+    pub(crate) good: Text,
     /// After the failed commit.
-    pub failed: Text,
-    pub now: Text,
+    pub(crate) failed: Text,
+    pub(crate) now: Text,
 }
 
 /// What it takes to revert a file.
-pub enum FileRevert<'a> {
+pub(crate) enum FileRevert<'a> {
     /// The file has no later edit to keep, so it gets its good version.
     Restore,
     /// A later edit has to be kept.
@@ -26,7 +26,7 @@ pub enum FileRevert<'a> {
 
 impl<'a> FileRevert<'a> {
     /// A text is `None` if the file does not exist in that version.
-    pub fn of(texts: RevertedTexts<Option<&'a [u8]>>) -> Self {
+    pub(crate) fn of(texts: RevertedTexts<Option<&'a [u8]>>) -> Self {
         if texts.now == texts.failed || texts.now == texts.good {
             return Self::Restore;
         }
@@ -39,12 +39,12 @@ impl<'a> FileRevert<'a> {
 
 impl RevertedTexts<&[u8]> {
     /// Git's three-way merge. `None`: the edits touch the same or neighbouring lines.
-    pub fn merge(self) -> Option<Vec<u8>> {
+    pub(crate) fn merge(self) -> Option<Vec<u8>> {
         merge_file(self.failed, self.now, self.good)
     }
 
     /// Restores the changed lines, if no version has added a line or changed one of them again.
-    pub fn merge_by_lines(self) -> Option<Vec<u8>> {
+    pub(crate) fn merge_by_lines(self) -> Option<Vec<u8>> {
         let mut merged = lines(self.now);
         let good = lines(self.good);
         let failed = lines(self.failed);
@@ -63,7 +63,7 @@ impl RevertedTexts<&[u8]> {
     }
 
     /// Merges any edits that share no line. The caller has to verify the result.
-    pub fn merge_neighbours(self, file: &TreePath) -> Option<Vec<u8>> {
+    pub(crate) fn merge_neighbours(self, file: &TreePath) -> Option<Vec<u8>> {
         let hunks = [self.good, self.now].map(|text| RevertPart::lines(file, self.failed, text));
         with_separate_lines(self.failed, hunks.concat())
     }

@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 pub(super) use goal::RevertGoal;
 pub use goal::StableVersions;
-pub use merge::{FileRevert, RevertedTexts};
+pub(crate) use merge::{FileRevert, RevertedTexts};
 use parts::{RevertPart, apply_parts, splits_list};
 
 use super::history::BuiltVersion;

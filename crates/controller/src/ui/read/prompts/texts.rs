@@ -29,13 +29,13 @@ const TEXT_FILES: [&str; 6] = [".md", ".txt", ".prompt", ".j2", ".jinja", ".jinj
 const SETTINGS_FILES: [&str; 9] = [".env", ".yaml", ".yml", ".json", ".toml", ".ini", ".conf", ".properties", ".py"];
 
 /// A ConfigMap of the pods that has other content in the candidate.
-pub struct EditedConfigMap {
-    pub before: ContentItem,
-    pub after: ContentItem,
+pub(crate) struct EditedConfigMap {
+    pub(crate) before: ContentItem,
+    pub(crate) after: ContentItem,
 }
 
 impl EditedConfigMap {
-    pub fn all_of(start: &RolloutStart, namespace: &str) -> Vec<Self> {
+    pub(crate) fn all_of(start: &RolloutStart, namespace: &str) -> Vec<Self> {
         let [(stable, _), (candidate, _)] = start.versions();
         if candidate.get(PACK).is_some() {
             // Its prompts are in its PromptPack.
@@ -49,18 +49,18 @@ impl EditedConfigMap {
             .collect()
     }
 
-    pub fn name(&self) -> &str {
+    pub(crate) fn name(&self) -> &str {
         without_hash(&self.after.name)
     }
 }
 
 /// Adds the prompts that differ between two manifests of a ConfigMap.
-pub fn add_config_map(change: &mut VersionChange, before: &Object, after: &Object) {
+pub(crate) fn add_config_map(change: &mut VersionChange, before: &Object, after: &Object) {
     change.add(&in_config_map(&before.clone().into_value()), &in_config_map(&after.clone().into_value()));
 }
 
 /// Adds the prompts that a `commit` changes in the files behind the `edited` ConfigMaps.
-pub fn add_commit(change: &mut VersionChange, commit: &PathCommit, edited: &[EditedConfigMap]) {
+pub(crate) fn add_commit(change: &mut VersionChange, commit: &PathCommit, edited: &[EditedConfigMap]) {
     let names = Vec::from_iter(edited.iter().map(EditedConfigMap::name));
     for (file, FileChange { before, after }) in commit.files.iter().flatten() {
         if !before.iter().chain(after).any(|text| is_encrypted(text)) {
