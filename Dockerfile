@@ -3,13 +3,13 @@
 FROM docker.io/library/rust:1.100-trixie AS build
 WORKDIR /src
 COPY . .
-RUN cargo build --profile dist --locked --bin serin
+RUN cargo build --profile dist --locked --package serin
 
-# The versions of the tests. Debian has no Helm, and its kustomize fails on some overlays.
+# The latest releases. Debian has no Helm, and its kustomize fails on some overlays.
 FROM docker.io/library/golang:1.27-trixie AS tools
-RUN CGO_ENABLED=0 go install sigs.k8s.io/kustomize/kustomize/v5@v5.8.1
+RUN CGO_ENABLED=0 go install sigs.k8s.io/kustomize/kustomize/v5@v5.8.3
 # Without -X, Helm reports no patch version, and charts can read that version.
-RUN CGO_ENABLED=0 go install -ldflags='-s -w -X helm.sh/helm/v4/internal/version.version=v4.2.0' helm.sh/helm/v4/cmd/helm@v4.2.0
+RUN CGO_ENABLED=0 go install -ldflags='-s -w -X helm.sh/helm/v4/internal/version.version=v4.3.3' helm.sh/helm/v4/cmd/helm@v4.3.3
 
 FROM docker.io/library/debian:trixie-slim
 # ssh does not start for a user without a name. libnss-unknown gives every user id one, because OpenShift chooses the id.
