@@ -16,7 +16,7 @@ impl AgentTest {
         state
     }
 
-    fn published_state(&self) -> RolloutState {
+    pub(super) fn published_state(&self) -> RolloutState {
         let files = self.repository.files(&self.repository.tip(&BranchName::new(STATUS_BRANCH)).unwrap());
         let status: AgentStatus = read_document(&files[&TreePath::new("prod/agent/status.yaml")]).unwrap();
         *status.state.expect("a state for a new cluster")

@@ -41,6 +41,7 @@ fn an_unreadable_state_keeps_the_pods_and_the_routes_until_it_is_repaired() {
         for restarts in [false, true] {
             let mut test = paused(EXTERNAL, |test| write_routes(test, "agent", [100, 0, 0], &[]));
             let rollout = test.view().status.rollout.unwrap();
+            let published = test.published_state();
             test.patch_state(&damage);
             let objects = test.objects_of_app();
             let commits = test.commits("");
@@ -58,6 +59,7 @@ fn an_unreadable_state_keeps_the_pods_and_the_routes_until_it_is_repaired() {
             assert!(condition["message"].as_str().unwrap().contains(words), "{condition}");
             let (health, message) = test.health();
             assert!(health == AgentHealth::Degraded && message.contains(words), "{damage}: {message}");
+            assert_eq!(test.published_state(), published);
 
             test.patch_state(&repair);
             test.run_for(120);

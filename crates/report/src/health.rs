@@ -27,7 +27,7 @@ impl AgentStatus {
             .any(|condition| known(&condition.kind) == Some(ConditionType::RolloutActive) && condition.status == "True")
     }
 
-    /// The verdict on the live release. `None`: the agent follows no workload, or see `old`.
+    /// The verdict on the live release. `None`: the agent follows no workload.
     pub fn verdict(&self) -> Option<&ReleaseVerdict> {
         Some(&self.details.release.as_ref()?.verdict)
     }

@@ -235,6 +235,11 @@ impl AgentStatus {
         }
     }
 
+    /// The last known status of an agent that Serin has stopped, with its `live` conditions.
+    pub fn stopped(self, live: &Object, why: &str) -> Self {
+        Self { message: why.to_owned(), waits_for: None, conditions: AgentCondition::all_of(live), ..self }
+    }
+
     /// Which edits of the agent are rolled out, also if a setting of its source says so.
     pub fn on_edit(&self) -> OnEdit {
         match self.state.as_ref().and_then(|state| state.last_proven()) {

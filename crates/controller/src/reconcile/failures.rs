@@ -5,6 +5,7 @@
 //! condition cannot be written.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use jiff::Timestamp;
 use parking_lot::Mutex;
@@ -99,16 +100,11 @@ impl Controller {
         let live = self.get(&ObjectKey::agent(agent)).await.ok().flatten();
         let Some(live) = live.filter(|live| !self.sources.is_foreign(live)) else { return Ok(()) };
         let Some(object) = self.failing_status(&live) else { return Ok(()) };
-        // Without its state, the status of an agent must not replace the one on the branch.
-        let recorded = self.get(&ObjectKey::agent_rollout(agent)).await.ok().flatten();
-        let of_state = || {
-            Some(RolloutReport::new(recorded_state(&live, recorded.as_deref()).ok()??, [None; 2], None, String::new()))
-        };
-        if let Some(report) = self.status.cache.report(agent).or_else(of_state) {
-            let mut failing = Object::clone(&live);
-            failing.set(&["status", "conditions"], object.at("/status/conditions").cloned());
-            let source = self.sources.owner_of(&live).map(|source| &source.options.name);
-            self.status.cache.set_failing(source, AgentStatus::new(&failing, &report));
+        let mut failing = Object::clone(&live);
+        failing.set(&["status", "conditions"], object.at("/status/conditions").cloned());
+        let source = self.sources.owner_of(&live);
+        if let Some(status) = self.status_of_failing(&failing, source, why).await {
+            self.status.cache.set_failing(source.map(|source| &source.options.name), status);
         }
         self.metrics.problems.set_of_agent(agent, Some(&Reason::ReconcileFailed.to_string()));
         if live.condition(&ConditionType::Reconciled.to_string()).is_some_and(|shown| shown["message"] == why) {
@@ -120,6 +116,19 @@ impl Controller {
             Err(error @ ClusterError::TooManyRequests { .. }) => Err(error.into()),
             // The pass reports why the status cannot be written.
             Ok(_) | Err(_) => Ok(()),
+        }
+    }
+
+    /// What the status branch says about a failing agent. It must not lose the state that it has.
+    async fn status_of_failing(&self, live: &Object, source: Option<&Arc<Source>>, why: &str) -> Option<AgentStatus> {
+        let agent = live.agent_key();
+        if let Some(report) = self.status.cache.report(&agent) {
+            return Some(AgentStatus::new(live, &report));
+        }
+        let recorded = self.get(&ObjectKey::agent_rollout(&agent)).await.ok().flatten();
+        match recorded_state(live, recorded.as_deref()) {
+            Ok(state) => Some(AgentStatus::new(live, &RolloutReport::new(state?, [None; 2], None, String::new()))),
+            Err(_) => Some(self.remembered_status(&agent, source?).await.ok()??.stopped(live, why)),
         }
     }
 

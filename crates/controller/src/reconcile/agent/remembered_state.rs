@@ -16,6 +16,7 @@ use serin_base::object::{Kind, Object, ObjectKey};
 use serin_engine::rules::remembered;
 use serin_engine::state::recorded::RolloutState;
 use serin_git::RepositoryError;
+use serin_report::AgentStatus;
 
 impl Controller {
     /// Whether the source of an agent is not loaded. Then an agent without a state must record
@@ -25,19 +26,27 @@ impl Controller {
         owner.is_some_and(|source| source.loaded().is_none() && source.options.status.is_some())
     }
 
+    /// The status that the status branch has for an agent.
+    pub(crate) async fn remembered_status(
+        &self,
+        agent: &AgentKey,
+        source: &Arc<Source>,
+    ) -> Result<Option<AgentStatus>, PassError> {
+        // Each source has a mirror of its own, and only that of the writer has the branch.
+        let writer = self.sources.get(self.status.branches.writer_of(&source.options.name)).unwrap_or(source);
+        match self.status_commit(writer, agent).await? {
+            Some(commit) => read_status(writer, &commit, agent).await,
+            None => Ok(None),
+        }
+    }
+
     /// The state that the status branch has for an agent.
     pub(crate) async fn remembered_state(
         &self,
         agent: &AgentKey,
         source: &Arc<Source>,
     ) -> Result<RolloutState, PassError> {
-        // Each source has a mirror of its own, and only that of the writer has the branch.
-        let writer = self.sources.get(self.status.branches.writer_of(&source.options.name)).unwrap_or(source);
-        let status = match self.status_commit(writer, agent).await? {
-            Some(commit) => read_status(writer, &commit, agent).await?,
-            None => None,
-        };
-        let state = status.and_then(|status| status.state).unwrap_or_default();
+        let state = self.remembered_status(agent, source).await?.and_then(|status| status.state).unwrap_or_default();
         // Only a status of the build c76c927 has a last result. It moves no rollout forward.
         Ok(RolloutState {
             last_result: state.last_result.clone(),
