@@ -103,11 +103,17 @@ class Story:
         self.git("init", "--quiet", "--bare", "--initial-branch=main", self.origin)
         self.git("init", "--quiet", "--initial-branch=main")
         self.git("remote", "add", "origin", self.origin)
-        for crd in load_documents(must_run(self.setup, [self.binary, "crds", "--all"], self.clone)):
-            self.plane.apply(crd, "kubectl")
+        self.apply_crds()
         for app in APPS:
             self.plane.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": app.namespace}}, "kubectl")
         self.release("1.3")
+        self.start_controller()
+
+    def apply_crds(self) -> None:
+        for crd in load_documents(must_run(self.setup, [self.binary, "crds", "--all"], self.clone)):
+            self.plane.apply(crd, "kubectl")
+
+    def start_controller(self) -> None:
         flags = [
             *(
                 f"--repo={self.origin}",
@@ -119,7 +125,7 @@ class Story:
             *(f"--kubeconfig={self.plane.kubeconfig}", "--cluster-name=compare", "--listen=none", "--no-lease"),
             *(f"--allow-kind={kind}" for kind in ("*.omnia.altairalabs.ai", "ConfigMap", "Service", "Deployment.apps")),
         ]
-        self.plane.spawn(self.binary, ["run", *flags])
+        self.controller = self.plane.spawn(self.binary, ["run", *flags])
 
     def release(self, tag: str) -> None:
         """Pushes one commit for each app, and deploys it."""

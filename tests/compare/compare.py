@@ -16,6 +16,7 @@ from pathlib import Path
 import intended
 import responses
 import scenarios
+import upgrade
 from common import REPOSITORY, Change, Difference, Outcome, Setup
 
 import cluster
@@ -23,6 +24,7 @@ import examples
 
 PARTS = {
     "cluster": cluster.compare,
+    "upgrade": upgrade.compare,
     "corpus": responses.compare_corpus,
     "responses": responses.compare_generated,
     "scenarios": scenarios.compare_released,

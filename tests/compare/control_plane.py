@@ -39,6 +39,8 @@ class ControlPlane:
         self.kubeconfig = directory / "kubeconfig"
         self.certificate = directory / "certificates/apiserver.crt"
         self.tls: ssl.SSLContext | None = None
+        # Only pods with this text in their name start.
+        self.starting_pods = ""
 
     def start(self) -> None:
         self.write_configuration()
@@ -87,13 +89,14 @@ class ControlPlane:
         }
         self.kubeconfig.write_text(json.dumps(kubeconfig))
 
-    def spawn(self, program: Path, arguments: Sequence[str]) -> None:
+    def spawn(self, program: Path, arguments: Sequence[str]) -> subprocess.Popen[bytes]:
         """Starts a program that ends with the control plane."""
-        with (self.directory / f"{program.name}.log").open("w") as log:
+        with (self.directory / f"{program.name}.log").open("a") as log:
             command = [str(program), *arguments]
             process = subprocess.Popen(command, cwd=self.directory, env=environment(self.setup), stdout=log, stderr=log)
         self.processes.callback(process.wait)
         self.processes.callback(process.kill)
+        return process
 
     def is_ready(self) -> bool:
         try:
@@ -126,6 +129,8 @@ class ControlPlane:
 
     def update_pods(self) -> None:
         for pod in self.items("/api/v1/pods?fieldSelector=status.phase=Pending"):
+            if self.starting_pods not in pod["metadata"]["name"]:
+                continue
             path = f"/api/v1/namespaces/{pod['metadata']['namespace']}/pods/{pod['metadata']['name']}/status"
             try:
                 self.request("PATCH", path, {"status": running_status(pod)}, "application/merge-patch+json")

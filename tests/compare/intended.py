@@ -12,7 +12,7 @@ UPGRADE_NOTES = REPOSITORY / "docs/reference/upgrade-notes.md"
 # It has the upgrade steps from 0.7.0 on.
 CHANGELOG = REPOSITORY / "CHANGELOG.md"
 
-KINDS = ("response", "scenario", "example", "cluster")
+KINDS = ("response", "scenario", "example", "cluster", "upgrade")
 REQUIRED_FIELDS = {"why", "kind", "old", "new"}
 OPTIONAL_FIELDS = {"note", "unnoticed", "input", "place", "diverges"}
 
