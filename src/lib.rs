@@ -105,7 +105,7 @@
 //! `serin init`. The crates in `crates` are internal, and each uses only crates above it. On this
 //! page, a path such as `engine/rules` means `crates/engine/src/rules`.
 //!
-//! | Crate | Contents | Pure |
+//! | Crate | Contents | Is pure |
 //! |---|---|---|
 //! | `base` | names and units, Kubernetes objects and commits as plain data, texts for people | yes |
 //! | `io` | the clock, TLS, and what HTTP clients share | |

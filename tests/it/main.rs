@@ -1,5 +1,5 @@
 //! All integration tests, one binary. Those with `#[ignore]` need more than git, or take long:
-//! `tests/run` runs them.
+//! `tests/run --full` runs them.
 
 /// The allocator of the `serin` binary. The fault search is a quarter faster with it.
 #[global_allocator]

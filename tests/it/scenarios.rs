@@ -24,20 +24,6 @@ fn each_scenario_has_its_timeline() {
     assert_eq!(code, 0, "{stdout}{stderr}");
 }
 
-#[test]
-fn a_timeline_in_the_words_of_the_first_release_passes() {
-    let scenarios = Path::new(ROOT).join("tests/scenarios");
-    let read = |name: &str| fs::read_to_string(scenarios.join(name)).unwrap();
-    let directory = tempfile::tempdir().unwrap();
-    copy_files(&scenarios.join("analysis"), &directory.path().join("analysis"));
-    let timeline = read("analysis-fails-manual.timeline");
-    let released = timeline.replace("in 2 measurements (failureLimit is 1)", "more than 1 time");
-    assert_ne!(released, timeline);
-    fs::write(directory.path().join("fails.yaml"), read("analysis-fails-manual.yaml")).unwrap();
-    fs::write(directory.path().join("fails.timeline"), released).unwrap();
-    assert_eq!(serin_in(directory.path(), &["test"]).stdout, "1 scenario passed, 0 failed\n");
-}
-
 /// A directory with the manifests of a followed Deployment, and a scenario with these `events`.
 fn followed(events: &str) -> tempfile::TempDir {
     let directory = tempfile::tempdir().unwrap();

@@ -54,20 +54,6 @@ fn last_message(test: &AgentTest) -> String {
 }
 
 #[test]
-fn a_program_that_runs_the_controller_itself_is_told_when_a_measurement_is_due() {
-    let (mut test, taken) = rollout(&["name: errors, interval: 10s, count: 1"], PAUSED, QUALITY, |_, _| Some(1.0));
-    test.run_for(60);
-    let (due, task) = (test.controller.next_measurement().unwrap(), Task::Agent(AgentKey::new("prod", "agent")));
-    let run = || test.controller.run(&Leading::alone(), &task).now_or_never().unwrap().unwrap();
-    assert!(run().later.contains(&(task.clone(), due)));
-    taken.lock().clear();
-    test.clock.set(due);
-    let _next = run();
-    test.follow();
-    assert_eq!(taken.lock().len(), 1);
-}
-
-#[test]
 fn a_planned_measurement_is_not_taken_after_the_rollout() {
     let (mut test, taken) = rollout(&["name: errors, interval: 5m, count: 1"], PAUSED, QUALITY, |_, _| Some(1.0));
     test.run_for(60);

@@ -67,25 +67,6 @@ fn a_commit_that_cannot_be_loaded_is_reported_until_a_newer_one_is() {
 }
 
 #[test]
-fn a_newer_commit_ends_the_load_of_an_older_one() {
-    let test = AgentTest::alone(STEPS);
-    let source = Arc::clone(test.controller.sources.iter().next().unwrap());
-    // Enough values for a check of the tip.
-    (0..40).for_each(|i| test.write(&format!("prod/{i}.yaml"), &pack("prod", &format!("9.0.{i}"))));
-    let old = source.repository.fetch().now_or_never().unwrap().unwrap();
-    let (person, branch) = (test.repository.person("A Person"), test.branch.clone());
-    let mut newer = None;
-    test.repository.inject_faults(move |call| {
-        if matches!(call, simulated::GitCall::Read) && newer.is_none() {
-            newer = Some(person.commit(&branch, BTreeMap::new(), "newer"));
-        }
-        simulated::GitFault::None
-    });
-    let loaded = source.load(&old).now_or_never().unwrap().unwrap();
-    assert_eq!(Some(loaded.commit.clone()), test.repository.tip(&test.branch));
-}
-
-#[test]
 fn a_deleted_branch_is_reported_and_its_objects_stay() {
     let mut test = AgentTest::new(STEPS);
     test.run_for(20);

@@ -39,6 +39,7 @@ fn a_revert_is_found_in_a_large_file_and_behind_many_changes() {
 fn a_promotion_is_held_if_the_history_cannot_be_searched_to_the_end() {
     let file = |candidate: &str| agent(candidate, STEPS);
     let mut test = just_promoted(&file);
+    test.repository.set_max_changes(50);
     revert(&mut test, &file, 60);
     assert_eq!(test.promoted(), (1, "1.0.0".to_owned()));
     let (health, message) = test.health();
@@ -57,6 +58,7 @@ fn the_commits_of_serin_about_other_agents_in_the_file_do_not_count() {
         agent(candidate, STEPS) + &others.collect::<String>()
     };
     let mut test = AgentTest::alone(STEPS);
+    test.repository.set_max_changes(50);
     test.write(AGENT, &file(""));
     test.run_for(30);
     test.repository.refuse_pushes(Some("not yet"));

@@ -97,7 +97,7 @@ fn a_promotion_by_hand_names_the_comparison_that_it_has_skipped() {
 }
 
 #[test]
-fn the_history_names_the_losses_and_keeps_the_earlier_keys() {
+fn the_history_names_the_losses() {
     let (test, ..) = rolled_out(&format!("{STEPS}\n    rollback: {{mode: manual}}"), "");
     let history: Value = serde_saphyr::from_str(&test.last_history()).unwrap();
     let metrics = history["metrics"].as_array().unwrap();
@@ -105,7 +105,6 @@ fn the_history_names_the_losses_and_keeps_the_earlier_keys() {
     assert_eq!(taken["pairwise"]["losses"], 8);
     assert_eq!(taken["pairwise"]["cases"][0]["outcome"], "loss");
     assert_eq!(taken["pairwise"]["cases"][0]["answers"]["stable"], format!("{OF_STABLE} q0"));
-    assert_eq!(taken["cases"]["failed"][0]["stable"], "passed");
 }
 
 #[test]

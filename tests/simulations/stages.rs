@@ -147,7 +147,9 @@ fn the_evidence_of_another_cluster_is_its_status_branch() {
     assert!(test.message().ends_with("in cluster staging to promote it: branch serin/status/staging not found"));
     let (status, branch) = (test.published("prod/early/status.yaml"), BranchName::new("serin/status/staging"));
     let with_image = status.replace("pack: pack 2.0.0", "images: [agent:2]\n      pack: pack 2.0.0");
-    for (text, expected) in [("{", "agent not found on branch"), (&with_image, "it runs pack 2.0.0 with agent:2")] {
+    for (text, expected) in
+        [("{", "cannot read prod/early/status.yaml"), (&with_image, "it runs pack 2.0.0 with agent:2")]
+    {
         test.repository.person("Serin").write(&branch, "prod/early/status.yaml", text);
         test.run_for(330);
         assert!(test.message().contains(expected), "{}\n{text}", test.message());

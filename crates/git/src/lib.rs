@@ -129,9 +129,17 @@ pub struct LastChange {
 /// The versions of files, newest first.
 pub type FileVersions = BTreeMap<TreePath, Vec<FileVersion>>;
 
+/// A search in the changes of a file usually ends at the first or the second one.
+const MAX_CHANGES: usize = 1_000;
+
 /// A git repository, of which one revision is followed.
 #[async_trait]
 pub trait Repository: Send + Sync + 'static {
+    /// How many changes of a file a search reads.
+    fn max_changes(&self) -> usize {
+        MAX_CHANGES
+    }
+
     /// The address without credentials.
     fn address(&self) -> String;
 

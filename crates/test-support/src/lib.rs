@@ -1,7 +1,7 @@
 //! The environment of the integration tests and the benchmarks: a real control plane with a
 //! simulated kubelet, real git servers, and functions that wait for a condition.
 
-#![allow(clippy::unwrap_used, reason = "only tests and benchmarks use this crate")]
+#![expect(clippy::unwrap_used, clippy::new_without_default, reason = "only tests and benchmarks use this crate")]
 
 pub mod admission;
 pub mod api_proxy;

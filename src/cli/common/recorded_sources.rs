@@ -233,7 +233,7 @@ mod tests {
     fn a_command_gets_the_settings_on_which_the_sources_in_its_place_agree() {
         let record = |branch: &str, path: &str, build: Option<&str>| -> SourceRecord {
             let record =
-                json!({"version": 1, "branch": branch, "path": path, "build": build, "defaultNamespace": "shop"});
+                json!({"version": 2, "branch": branch, "path": path, "build": build, "defaultNamespace": "shop"});
             serde_json::from_value(record).unwrap()
         };
         let found = |records: &[SourceRecord], directory: &str, is_named: bool| {

@@ -410,6 +410,7 @@ async fn a_change_of_a_prompt_that_an_agent_uses_is_refused() {
 }
 
 #[tokio::test]
+#[expect(clippy::disallowed_methods, reason = "the test reads the tree that it has written")]
 async fn a_link_keeps_the_objects_of_the_file_that_it_replaced() {
     let mut fixture = Fixture::new();
     ["a", "b", "c"].iter().for_each(|name| fixture.write(&format!("{name}.yaml"), &map(name, "1")));

@@ -393,7 +393,7 @@ mod tests {
         let deleted = text(branch.show(&Selection::parse(Some("beta"), None).unwrap()).await.err());
         let expected = "agent \"shop/beta\" was deleted\n  hint: its history is in shop/beta/history on branch serin/";
         assert!(deleted.starts_with(expected), "{deleted}");
-        let age = branch.last_commit(Timestamp::now()).await.unwrap();
+        let age = branch.last_commit(serin_io::clock::Clock::now(&serin_io::clock::SystemClock)).await.unwrap();
         assert!(age.starts_with("as of 2") && age.ends_with(" ago), the last commit on serin/status/prod"), "{age}");
     }
 
@@ -401,7 +401,7 @@ mod tests {
     async fn an_agent_whose_status_cannot_be_read_is_not_deleted() {
         let status = |name: &str| format!("{{version: 2, agent: {{namespace: shop, name: {name}}}, phase: idle}}");
         let too_large = "#".repeat(usize::try_from(MAX_FILE_BYTES).unwrap() + 1);
-        for unreadable in ["", "{", &status("beta").replace('1', "2"), &status("other"), &too_large] {
+        for unreadable in ["", "{", &status("beta").replace('2', "3"), &status("other"), &too_large] {
             let dir = tempfile::tempdir().unwrap();
             let commit = |text: &str| {
                 std::fs::write(dir.path().join("shop/beta/status.yaml"), text).unwrap();

@@ -288,7 +288,7 @@ fn json_has_the_fields_of_the_status_branch_and_more() {
     assert_snapshot!(render_data(&view, StatusFormat::Json).unwrap(), @r#"
     {
       "status": "Degraded",
-      "version": 1,
+      "version": 2,
       "agent": {
         "namespace": "shop",
         "name": "support"

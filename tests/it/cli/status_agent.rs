@@ -53,7 +53,7 @@ async fn one_agent_is_shown_during_its_rollout() {
         assert!(has(line), "{line}\n{}", page.stdout);
     }
     let json: Value = serde_json::from_str(&ask(&[AGENT, "-o", "json"]).await.stdout).unwrap();
-    assert_eq!(json["version"], 1);
+    assert_eq!(json["version"], 2);
     assert_eq!(json["agent"]["name"], AGENT);
     assert_eq!((&json["rollout"]["step"], &json["rollout"]["steps"]), (&3.into(), &4.into()));
     assert_eq!(json["pods"]["candidate"]["ready"], 2);

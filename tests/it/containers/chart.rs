@@ -145,7 +145,7 @@ async fn a_release_of_helm_is_handed_over_guarded_and_given_back_without_a_faile
 
 #[tokio::test]
 #[ignore = "needs a node"]
-async fn variant_a_bad_app_version_is_reverted_with_its_worker_and_the_chart_returns_to_helm() {
+async fn a_bad_app_version_is_reverted_with_its_worker_and_the_chart_returns_to_helm() {
     const CHART: &str = "assistant/Chart.yaml";
     let site = Installation::prepare("create").await;
     create_with_worker(&site.clone.path(AGENT));

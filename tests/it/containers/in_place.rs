@@ -106,7 +106,7 @@ async fn a_stateful_set_gets_verdicts_without_a_push_or_a_permission_to_write_it
 
 #[tokio::test]
 #[ignore = "needs a node"]
-async fn variant_an_app_moves_to_tests_in_place_and_back_without_a_failed_request() {
+async fn an_app_moves_to_tests_in_place_and_back_without_a_failed_request() {
     let app = HelmApp::install("switch", "Deployment").await;
     let site = &app.0;
     let file = app.agent_file();

@@ -115,7 +115,7 @@ async fn an_emergency_abort_takes_the_traffic_while_git_hangs() {
 
 #[tokio::test]
 #[ignore = "needs a node"]
-async fn variant_a_candidate_that_is_removed_while_serin_is_down_is_reverted_and_does_not_return() {
+async fn a_candidate_that_is_removed_while_serin_is_down_is_reverted_and_does_not_return() {
     let site = Installation::prepare("down").await;
     pause_bad_candidate(&site, &agent(), 4).await;
     let home = &site.outside.home;
@@ -193,7 +193,7 @@ async fn rollout_undo_of_a_prompt_sticks_while_the_agent_is_suspended() {
 
 #[tokio::test]
 #[ignore = "needs a node"]
-async fn variant_the_only_pod_of_a_hotfix_serves_until_it_is_promoted() {
+async fn the_only_pod_of_a_hotfix_serves_until_it_is_promoted() {
     let site = Installation::with_one_replica("hotfix", "- setWeight: 25\n      - pause: {duration: 1h}").await;
     let traffic = site.steady_chats().await;
     site.kubectl(&["delete", "secret/key"]);

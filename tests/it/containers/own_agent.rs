@@ -80,7 +80,7 @@ async fn no_request_fails_during_rollouts_and_reverts_and_a_broken_model_is_roll
 
 #[tokio::test]
 #[ignore = "needs a node"]
-async fn variant_a_bad_image_is_rolled_back_in_a_pause_and_a_good_one_is_promoted_without_a_failed_request() {
+async fn a_bad_image_is_rolled_back_in_a_pause_and_a_good_one_is_promoted_without_a_failed_request() {
     let shop = Shop::open("images").await;
     let site = &shop.site;
     let old = Question { prompt: prompt("1.0.0"), model: "gpt-4o-mini".into(), key: "small".into(), tools: vec![] };
@@ -131,7 +131,7 @@ async fn variant_a_bad_image_is_rolled_back_in_a_pause_and_a_good_one_is_promote
 
 #[tokio::test]
 #[ignore = "needs a node"]
-async fn variant_a_prompt_that_forgets_the_refund_rule_is_rolled_back_before_a_user_gets_its_answer() {
+async fn a_prompt_that_forgets_the_refund_rule_is_rolled_back_before_a_user_gets_its_answer() {
     let shop = Shop::open_with("prompt", &[]).await;
     let site = &shop.site;
     let old = Question { prompt: prompt("1.0.0"), model: "gpt-4o-mini".into(), key: "small".into(), tools: vec![] };
@@ -165,7 +165,7 @@ async fn variant_a_prompt_that_forgets_the_refund_rule_is_rolled_back_before_a_u
 
 #[tokio::test]
 #[ignore = "needs a node"]
-async fn variant_a_prompt_and_a_model_that_are_edited_in_place_fail_no_request() {
+async fn a_prompt_and_a_model_that_are_edited_in_place_fail_no_request() {
     let shop = Shop::open_with("in-place", &[]).await;
     let site = &shop.site;
     let old = Question { prompt: prompt("1.0.0"), model: "gpt-4o-mini".into(), key: "small".into(), tools: vec![] };
@@ -208,7 +208,7 @@ async fn variant_a_prompt_and_a_model_that_are_edited_in_place_fail_no_request()
 
 #[tokio::test]
 #[ignore = "needs a node"]
-async fn variant_a_candidate_that_is_healthy_and_finishes_no_chat_is_rolled_back() {
+async fn a_candidate_that_is_healthy_and_finishes_no_chat_is_rolled_back() {
     // As in the example, the pause is longer than the window and than the deadline of a chat.
     let deadline = "    replicas: 4\n    extraEnv: [{ name: CHAT_DEADLINE_SECONDS, value: '5' }]\n";
     let shop = Shop::open_with("no-chat", &[("duration: 5m", "duration: 20s"), ("    replicas: 4\n", deadline)]).await;

@@ -60,7 +60,7 @@ fn says(exchange: &Exchange, text: &str) -> bool {
 
 #[tokio::test]
 #[ignore = "needs a node"]
-async fn variant_a_forbidden_tool_is_rolled_back_before_any_user_and_a_good_candidate_survives_an_outage() {
+async fn a_forbidden_tool_is_rolled_back_before_any_user_and_a_good_candidate_survives_an_outage() {
     let site = Installation::prepare("own-api").await;
     site.clone.write("pack.yaml", &pack(&site.namespace, "1.0.0"));
     site.clone.write(PROMPT_FILE, &prompt("Be brief."));

@@ -43,7 +43,7 @@ async fn a_candidate_that_hangs_again_and_again_is_rolled_back_and_the_commit_na
 
 #[tokio::test]
 #[ignore = "needs a node"]
-async fn variant_a_candidate_that_keeps_losing_its_readiness_is_rolled_back() {
+async fn a_candidate_that_keeps_losing_its_readiness_is_rolled_back() {
     // Its probes fail for too short a time to restart it.
     let steps = "[{ setWeight: 25 }, { pause: { duration: 30s } }]";
     let agent = Agent { progress_deadline: "30s", ..Agent::new(steps) };
@@ -52,7 +52,7 @@ async fn variant_a_candidate_that_keeps_losing_its_readiness_is_rolled_back() {
 
 #[tokio::test]
 #[ignore = "needs a node"]
-async fn variant_a_candidate_that_each_request_kills_is_rolled_back_and_the_commit_names_the_lack_of_memory() {
+async fn a_candidate_that_each_request_kills_is_rolled_back_and_the_commit_names_the_lack_of_memory() {
     let agent = Agent { progress_deadline: "40s", ..Agent::new("[{ setWeight: 25 }, { pause: {} }]") };
     let message = rollback_of(&Installation::running("oom", &agent).await, &agent, Fault::OomPerRequest).await;
     assert!(message.contains("OOMKilled"), "{message}");
@@ -93,7 +93,7 @@ async fn one_restart_and_one_eviction_reject_no_candidate() {
 
 #[tokio::test]
 #[ignore = "needs a node"]
-async fn variant_a_failed_pull_is_in_the_status_within_15_seconds() {
+async fn a_failed_pull_is_in_the_status_within_15_seconds() {
     let agent = Agent::new("[{ setWeight: 25 }, { pause: {} }]");
     let site = Installation::running("image", &agent).await;
     let traffic = site.steady_requests().await;

@@ -15,7 +15,7 @@ use serin_test_support::site::{AGENT, CANDIDATE};
 
 #[tokio::test]
 #[ignore = "needs a node"]
-async fn variant_a_good_change_gets_its_share_and_is_promoted_without_a_failed_request() {
+async fn a_good_change_gets_its_share_and_is_promoted_without_a_failed_request() {
     let agent = Agent::new("[{ setWeight: 25 }, { setWeight: 50 }, { pause: {} }, { setWeight: 100 }]");
     let site = Installation::running("good", &agent).await;
     let traffic = site.steady_requests().await;

@@ -108,7 +108,7 @@ async fn fail_analysis(site: &Installation) {
 
 #[tokio::test]
 #[ignore = "needs a node"]
-async fn variant_traffic_and_commit_do_not_wait_for_pods_that_start_slowly() {
+async fn traffic_and_commit_do_not_wait_for_pods_that_start_slowly() {
     let site = Installation::prepare("slow").await;
     pause_bad_candidate(&site, &agent(), 4).await;
     SLOW_START.give_to_new_pods(&site).await;
@@ -123,7 +123,7 @@ async fn on_a_full_node_the_candidate_gives_up_its_traffic_and_its_room() {
 
 #[tokio::test]
 #[ignore = "needs a node"]
-async fn variant_on_a_full_node_an_abort_takes_the_traffic_and_ends() {
+async fn on_a_full_node_an_abort_takes_the_traffic_and_ends() {
     let site = on_full_node("abort").await;
     let traffic = traffic_to_both(&site).await;
     site.command("abort");
@@ -138,7 +138,7 @@ async fn variant_on_a_full_node_an_abort_takes_the_traffic_and_ends() {
 
 #[tokio::test]
 #[ignore = "needs a node"]
-async fn variant_under_a_full_quota_the_candidate_gives_up_its_traffic_and_its_room() {
+async fn under_a_full_quota_the_candidate_gives_up_its_traffic_and_its_room() {
     let site = Installation::prepare("full-quota").await;
     pause_bad_candidate(&site, &agent(), 4).await;
     site.limit_pods(4, 4).await;

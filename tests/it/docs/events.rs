@@ -7,7 +7,7 @@ use super::{find_all, product_code, rows, section};
 #[test]
 fn the_reference_has_exactly_the_reasons_that_serin_records() {
     let code = [product_code("src"), product_code("crates")].concat();
-    let facts = code.iter().find(|code| code.contains("pub(crate) enum Fact {")).unwrap();
+    let facts = code.iter().find(|code| code.contains("pub enum Fact {")).unwrap();
     let mut recorded = BTreeSet::from_iter(find_all(r#"=> "([A-Z]\w+)","#, facts));
     recorded.extend(code.iter().flat_map(|code| find_all(r#"EventRecord \{[^}]*reason: "(\w+)""#, code)));
 

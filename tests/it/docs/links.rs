@@ -77,7 +77,7 @@ fn code_and_manifests_name_only_current_pages_and_headings() {
     let directories = ["src", "crates", "deploy", "examples", "policies"];
     let extensions = ["rs", "html", "yaml", "json", "tpl", "txt", "py"];
     let named_in = directories.iter().flat_map(|directory| extensions.iter().flat_map(|it| files(directory, it)));
-    let text: String = named_in.map(|file| fs::read_to_string(file).unwrap()).collect();
+    let text: String = named_in.map(|file| String::from_utf8_lossy_owned(fs::read(file).unwrap())).collect();
     let named = find_all(r"[^/\w](docs/[\w/-]+\.md(?:#[\w-]+)?)", &text);
     assert!(named.contains(&"docs/reference/settings.md"), "{named:?}");
     for link in named {

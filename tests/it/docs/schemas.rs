@@ -1,6 +1,6 @@
 //! Generates the JSON schema of manifests, and tests the schemas in `docs/schemas`.
 //!
-//! A test in `src/settings/list.rs` generates the schema of the settings file.
+//! A test in `controller/settings/list.rs` generates the schema of the settings file.
 
 use std::fs;
 use std::path::Path;

@@ -63,13 +63,13 @@ fn serin_status_reads_its_status_branch() {
         serde_json::from_str::<Value>(&output.stdout).unwrap()
     };
     let list = show("");
-    let names: Vec<&Value> = list.as_array().unwrap().iter().map(|row| &row["name"]).collect();
+    let names: Vec<&Value> = list.as_array().unwrap().iter().map(|row| &row["agent"]["name"]).collect();
     assert_eq!(names, ["paused", "rejected", "support-agent"]);
-    assert_eq!([&list[0]["step"], &list[0]["requestedWeight"], &list[0]["rollout"]["desiredWeight"]], [2, 25, 25]);
+    assert_eq!([&list[0]["rollout"]["step"], &list[0]["rollout"]["desiredWeight"]], [2, 25]);
 
     assert_eq!(show(" paused")["steps"][0]["what"], "setWeight 25");
     let rejected = show(" rejected");
-    assert_eq!(rejected["rejectedCandidates"][0]["reason"], "pod unhealthy");
+    assert_eq!(rejected["state"]["rejected"][0]["reason"], "podUnhealthy");
     assert_eq!(rejected["state"]["rejected"][0]["rollout"], rejected["lastOutcome"]["rollout"]);
     let decisions = show(" support-agent")["decisions"].as_array().unwrap().len();
     assert_eq!(decisions, history_paths(&branches.status_branch, "support-agent").len());

@@ -106,7 +106,7 @@ pub(crate) fn check_or_update(name: &str, written: &str) {
     let is_same = std::fs::read_to_string(&file).is_ok_and(|found| found == written);
     assert!(
         is_same,
-        "{} has changed; write it with {UPDATE}=1 cargo test releases -- --include-ignored",
+        "{} has changed; write it with {UPDATE}=1 cargo test -- releases the_fixture_for --include-ignored",
         file.display()
     );
 }

@@ -237,20 +237,25 @@ fn an_upgrade_changes_no_pods_and_no_state() {
     for release in releases_with("cluster.yaml") {
         let mut simulation = restore(&release);
         let (pods, states) = (deployments(&simulation), AGENTS.map(|(name, ..)| state(&simulation, name)));
+        let tip = simulation.repository.tip(&simulation.branch);
         simulation.restart();
         simulation.settle();
+        assert_eq!(simulation.repository.tip(&simulation.branch), tip, "{}", release.display());
         for (name, spec) in deployments(&simulation) {
             assert_eq!(pods.get(&name), Some(&spec), "{}: {name}", release.display());
         }
         for ((name, ..), before) in AGENTS.iter().zip(states) {
-            let after = state(&simulation, name);
-            let mut after = serde_json::json!(after);
+            let mut after = serde_json::json!(state(&simulation, name));
             let before = serde_json::json!(before);
-            // The only addition: since when stable runs its version.
-            for (index, proven) in after["proven"].as_array_mut().unwrap().iter_mut().enumerate() {
+            // A later addition: since when stable runs its version.
+            for (index, proven) in
+                after.get_mut("proven").and_then(Value::as_array_mut).into_iter().flatten().enumerate()
+            {
                 let known = &before["proven"][index];
                 proven.as_object_mut().unwrap().retain(|key, _| key != "release" || known.get(key).is_some());
             }
+            // The first releases did not store what they observed about the pods.
+            after.as_object_mut().unwrap().retain(|key, _| key != "pods" || before.get(key).is_some());
             assert_eq!(after, before, "{}: {name}", release.display());
         }
     }

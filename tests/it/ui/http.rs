@@ -24,6 +24,7 @@ fn clone() -> (Clone, std::path::PathBuf) {
         });
         if number == 249 {
             status["phase"] = "stepping".into();
+            status["waitsFor"] = json!({"reason": "Resume", "what": "a person to resume it", "needsPerson": true});
             status["rollout"] = json!({
                 "id": ROLLOUT, "step": 1, "steps": 1, "desiredWeight": 0, "deliveredWeight": 0, "candidateVersion": "2.0.0",
                 "startedAt": AT, "isPaused": true, "allSteps": ["pause until resumed"],

@@ -7,7 +7,6 @@ mod accounts;
 mod app;
 mod argo_cd;
 mod chart_label;
-mod cli_0_5_0;
 mod commit_verdicts;
 mod recordings;
 mod timelines;

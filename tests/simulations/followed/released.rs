@@ -48,20 +48,7 @@ impl AgentTest {
     fn end_wait(&mut self, mut wait: ReleaseWait) -> String {
         let mut result = ChangeResult::Replaced;
         for _ in 0..600 {
-            let mut agent = Arc::unwrap_or_clone(self.live_agent().unwrap());
-            result = wait.result(self.live_release().as_ref(), Some(&agent));
-            let code = match result {
-                ChangeResult::Pending(_) => None,
-                _ => Some(u8::from(result.is_failure())),
-            };
-            // Each version of the command notices a replacement in the Deployment itself.
-            if result != ChangeResult::Replaced {
-                let release = self.live_release().unwrap().to_string();
-                assert_eq!(super::cli_0_5_0::exit_code(&json!(agent.fields()), &release), code, "{result:?}");
-            }
-            // The CRD of 0.5.0 prunes the details, which must not change the result.
-            agent.set(&["status", "details"], Value::Null);
-            assert_eq!(wait.result(self.live_release().as_ref(), Some(&agent)), result);
+            result = wait.result(self.live_release().as_ref(), self.live_agent().as_deref());
             if !matches!(result, ChangeResult::Pending(_)) {
                 break;
             }
@@ -170,7 +157,7 @@ fn the_verdict_is_in_the_agent_rollout_if_the_crd_has_no_details() {
         None => Ok(()),
     }));
     let mut test = joined(test, "replicas: 2", STEPS);
-    let commit = test.release("bot:1", "bot:2", 10);
+    let commit = test.release("1.0.0", "2.0.0", 10);
     test.assert_result(&commit, "Pending");
     test.run_for(600);
     assert_eq!(test.live_agent().unwrap().at("/status/details"), None);

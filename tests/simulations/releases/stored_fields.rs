@@ -90,14 +90,20 @@ fn scalars(value: &Value) -> Vec<&Value> {
     }
 }
 
-/// Format 1 repeats the field `pairwise` of a measurement in its `cases`.
-fn remove_encoded_pairs(value: &mut Value) {
-    match value {
-        Value::Object(fields) if fields.contains_key("pairwise") && fields.contains_key("at") => {
-            drop(fields.remove("cases"))
+/// Format 1 has the result of a pairwise comparison in the `cases` of a measurement. Checks that
+/// `written` has it in `pairwise`, and removes it from `stored`.
+fn take_encoded_pairs(stored: &mut Value, written: &Value) {
+    match stored {
+        Value::Object(fields) if fields.contains_key("at") && written["pairwise"].is_object() => {
+            let Some(cases) = fields.remove("cases") else { return };
+            let [wins, ties, losses] = ["wins", "ties", "losses"].map(|key| written["pairwise"][key].as_u64().unwrap());
+            assert_eq!(json!([wins + ties, wins + ties + losses]), json!([cases["passed"], cases["total"]]));
+            for failed in cases["failed"].as_array().into_iter().flatten() {
+                assert!(scalars(&written["pairwise"]["cases"]).contains(&&failed["case"]), "{failed}");
+            }
         }
-        Value::Object(fields) => fields.values_mut().for_each(remove_encoded_pairs),
-        Value::Array(items) => items.iter_mut().for_each(remove_encoded_pairs),
+        Value::Object(fields) => fields.iter_mut().for_each(|(name, it)| take_encoded_pairs(it, &written[name])),
+        Value::Array(items) => items.iter_mut().enumerate().for_each(|(at, it)| take_encoded_pairs(it, &written[at])),
         _ => {}
     }
 }
@@ -125,12 +131,8 @@ fn each_stored_state_is_read_whole() {
                 assert!(lost.iter().all(|value| value.is_boolean()), "{path} has lost {lost:?}");
                 *moved = migrated.clone();
             }
-            remove_encoded_pairs(&mut stored);
+            take_encoded_pairs(&mut stored, &written);
         }
-        assert!(
-            includes(&written, &stored),
-            "stored: {stored}
-written: {written}"
-        );
+        assert!(includes(&written, &stored), "stored: {stored}\nwritten: {written}");
     }
 }

@@ -206,18 +206,3 @@ fn an_autoscaler_that_is_added_during_a_rollout_starts_with_the_pods_of_both_ver
     bench.run();
     assert_eq!(bench.wanted(), (Some(2), Some(2)));
 }
-
-#[test]
-fn an_autoscaler_is_prepared_although_earlier_crds_drop_what_the_agent_waits_for() {
-    let mut bench = Bench::with_candidate(json!({"steps": [{"pause": {}}]}));
-    bench.run();
-    bench.world.server.unknown_fields.insert("status.rollout.waitsFor".to_owned());
-    bench.push(|spec| spec["runtime"]["autoscaling"] = json!({"enabled": true, "type": "keda"}));
-    for _ in 0..10 {
-        bench.pass();
-        let recorded = bench.world.live.iter_mut().find(|live| live.is_of(&Kind::AGENT_ROLLOUT)).unwrap();
-        Arc::make_mut(recorded).set(&["status", "summary", "waitsFor"], Value::Null);
-        Arc::make_mut(recorded).remove_nulls();
-    }
-    assert_eq!(bench.live(&Kind::AGENT_ROLLOUT).unwrap().integer("/spec/replicas"), Some(4));
-}

@@ -129,6 +129,11 @@ impl SimulatedRepository {
         self.remote.state().down = !reachable;
     }
 
+    /// Lowers [`Repository::max_changes`], so that a test reaches that limit with few commits.
+    pub fn set_max_changes(&self, max: usize) {
+        self.remote.state().max_changes = Some(max);
+    }
+
     /// The tip of a branch of the remote.
     pub fn tip(&self, branch: &BranchName) -> Option<CommitSha> {
         self.remote.state().history.tip(branch)
@@ -345,6 +350,10 @@ impl SimulatedRepository {
 
 #[async_trait]
 impl Repository for SimulatedRepository {
+    fn max_changes(&self) -> usize {
+        self.remote.state().max_changes.unwrap_or(crate::MAX_CHANGES)
+    }
+
     fn address(&self) -> String {
         self.remote.address.to_string()
     }
@@ -549,6 +558,7 @@ struct State {
     guarded: BTreeSet<TreePath>,
     protected: Option<BranchName>,
     down: bool,
+    max_changes: Option<usize>,
     readers: Vec<mpsc::Sender<()>>,
 }
 

@@ -1,7 +1,8 @@
 //! A decision about a rollout, its edit of the manifest, and its commit message.
 //!
 //! Each kind of decision has a file: `promote`, `roll_back`, `revert`, `settle`, `trigger` and
-//! `reveal_base`. To add a kind, add a file, and a variant of [`Outcome`]. `engine/rules/decision.rs` decides when it is due.
+//! `reveal_base`. To add a kind, add a file, and a variant of [`Outcome`].
+//! `engine/rules/decision.rs` decides when it is due.
 //!
 //! [`by_hand`] has the edits of the commands that people use instead, such as `serin promote`.
 //!

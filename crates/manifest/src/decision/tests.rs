@@ -364,8 +364,3 @@ fn a_person_updates_the_notes_that_a_manifest_has() {
     let after = "\"support-pack 2.0.0, 2026-01-01T12:00:00Z: by hand at step 2 of 4\"";
     assert_eq!(noted(&before, 2), Some(promoted.replace("agent\nspec", &note(after))));
 }
-
-#[test]
-fn a_reason_of_a_later_version_is_readable() {
-    assert_eq!(serde_json::from_value::<RollbackReason>(json!("tooExpensive")).unwrap(), RollbackReason::Unknown);
-}

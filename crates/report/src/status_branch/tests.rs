@@ -173,7 +173,7 @@ fn a_status_file() {
     let files = render(&cluster(), &[in_flight(), idle("sales-agent")], &[]);
     assert_snapshot!(text(&files, "production/support-agent/status.yaml"), @r#"
     # Written by Serin. Changes to this file are overwritten: edit the config branch instead.
-    version: 1
+    version: 2
     agent:
       namespace: production
       name: support-agent
@@ -226,7 +226,7 @@ fn a_status_file() {
     "#);
     assert_snapshot!(text(&files, "production/sales-agent/status.yaml"), @r#"
     # Written by Serin. Changes to this file are overwritten: edit the config branch instead.
-    version: 1
+    version: 2
     agent:
       namespace: production
       name: sales-agent
@@ -246,7 +246,7 @@ fn a_history_file() {
     let files = render(&cluster(), &[], &[history()]);
     assert_snapshot!(text(&files, "production/support-agent/history/r-20251224-080000.yaml"), @r#"
     # Written by Serin. Changes to this file are overwritten: edit the config branch instead.
-    version: 1
+    version: 2
     agent:
       namespace: production
       name: support-agent

@@ -9,9 +9,6 @@ use serin_base::object::Object;
 use serin_git::{LastChange, RepositoryError};
 use serin_manifest::load::load_file;
 
-/// How many changes of a file a search reads. It usually ends at the first or the second one.
-const MAX_CHANGES: usize = if cfg!(test) { 50 } else { 1_000 };
-
 /// The limit for a built file without a commit to stop at, because each change takes a build.
 const MAX_BUILT_CHANGES: usize = 100;
 
@@ -34,7 +31,7 @@ pub struct FileWalk<'a> {
 impl<'a> FileWalk<'a> {
     /// Walks the commits that the repository has locally.
     pub fn new(tree: &'a ManifestTree, file: &TreePath, tip: &CommitSha) -> Self {
-        let limit = if tree.is_built() { MAX_BUILT_CHANGES } else { MAX_CHANGES };
+        let limit = if tree.is_built() { MAX_BUILT_CHANGES } else { tree.repository.max_changes() };
         Self { tree, file: file.clone(), from: Some(tip.clone()), since: None, changes: 0, limit, may_fetch: false }
     }
 
@@ -48,7 +45,7 @@ impl<'a> FileWalk<'a> {
     }
 
     pub fn since(self, since: &'a CommitSha) -> Self {
-        Self { since: Some(since), limit: MAX_CHANGES, ..self }
+        Self { since: Some(since), limit: self.tree.repository.max_changes(), ..self }
     }
 
     /// Why the walk has ended before the history did.

@@ -11,7 +11,7 @@ use serin_test_support::site::AGENT;
 
 #[tokio::test]
 #[ignore = "needs a node"]
-async fn variant_the_guarded_app_is_rolled_back_rebuilt_and_leaves_like_the_plain_one() {
+async fn the_guarded_app_is_rolled_back_rebuilt_and_leaves_like_the_plain_one() {
     let mut twins = Twins::start("twin-lifecycle", FIRST).await;
     twins.compare("eviction", Limit::PodRace, State::Healthy(FIRST), async { twins.both(App::evict) }).await;
 

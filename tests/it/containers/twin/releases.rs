@@ -7,7 +7,7 @@ use super::twins::{FIRST, Pace, Twins};
 
 #[tokio::test]
 #[ignore = "needs a node"]
-async fn variant_a_long_rollout_does_not_harm_the_guarded_app() {
+async fn a_long_rollout_does_not_harm_the_guarded_app() {
     let twins = Twins::start("twin-releases", FIRST).await;
     twins.set_pace(Pace::NoRegistrationDelay).await;
 

@@ -41,7 +41,7 @@ async fn a_fix_ends_an_outage_during_a_stuck_promotion() {
 
 #[tokio::test]
 #[ignore = "needs a node"]
-async fn variant_a_fix_replaces_a_stuck_promotion_without_a_person() {
+async fn a_fix_replaces_a_stuck_promotion_without_a_person() {
     let twins = with_stuck_promotion("twin-replaced").await;
     twins
         .compare("fix for a stuck promotion", Limit::Plain, State::Healthy("1.2.0"), async { twins.release(&FIX) })
@@ -51,7 +51,7 @@ async fn variant_a_fix_replaces_a_stuck_promotion_without_a_person() {
 /// Stable has no pod, so the tests compare the release with the pod of the promotion.
 #[tokio::test]
 #[ignore = "needs a node"]
-async fn variant_a_bad_release_is_rejected_during_a_stuck_promotion() {
+async fn a_bad_release_is_rejected_during_a_stuck_promotion() {
     let twins = with_stuck_promotion("twin-stuck-bad").await;
     let releases = async {
         twins.release(&[("prompt", "Say five days."), ("storage", "0")]);
@@ -65,7 +65,7 @@ async fn variant_a_bad_release_is_rejected_during_a_stuck_promotion() {
 /// The pod of the promotion uses the quota, so it has to go first.
 #[tokio::test]
 #[ignore = "needs a node"]
-async fn variant_a_fix_gets_the_quota_of_a_stuck_promotion() {
+async fn a_fix_gets_the_quota_of_a_stuck_promotion() {
     let twins = with_stuck_promotion("twin-stuck-quota").await;
     // The plain app has no room for a rolling update.
     twins.plain.kubectl(&["delete", "quota", "storage"]);

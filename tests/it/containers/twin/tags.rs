@@ -8,7 +8,7 @@ use crate::containers::support::outside::BROKEN_MODEL;
 
 #[tokio::test]
 #[ignore = "needs a node"]
-async fn variant_a_floating_tag_is_guarded() {
+async fn a_floating_tag_is_guarded() {
     let twins = Twins::start("twin-tags", "latest").await;
     let push_and_restart = async |build: &str| {
         twins.registry.push("latest", build);

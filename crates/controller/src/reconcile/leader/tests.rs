@@ -89,7 +89,7 @@ async fn the_first_process_creates_the_lease_and_the_second_is_a_ready_standby()
     assert_eq!(lease.record().duration, Duration::from_secs(12));
     assert!(second.soon().await.is_none());
     assert!(!second.is_leader());
-    assert!((second.health.report()["ready"] == true));
+    assert_eq!(second.health.report()["ready"], true);
     let report = second.health.report().to_string();
     assert!(report.contains(&format!("standby, Lease serin/serin is held by {}", first.name)), "{report}");
 }

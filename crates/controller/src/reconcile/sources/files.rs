@@ -340,3 +340,36 @@ async fn newer_than(commit: &CommitSha, repository: &dyn Repository) -> Result<O
     let is_older = tip == *commit || repository.contains(commit, &tip).await?;
     Ok((!is_older).then_some(tip))
 }
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt as _;
+    use serin_git::simulated::{GitCall, GitFault};
+
+    use super::*;
+    use crate::simulation::Simulation;
+
+    #[test]
+    fn a_newer_commit_ends_the_load_of_an_older_one() {
+        let test = Simulation::new(jiff::Timestamp::UNIX_EPOCH, vec![SourceOptions::unrestricted("main", "")]);
+        let source = test.controller.sources.iter().next().unwrap();
+        let (person, branch) = (test.repository.person("A Person"), test.branch.clone());
+        // Enough values for a check of the tip.
+        for number in 0..VALUES_PER_TIP_CHECK / 4 {
+            let manifest =
+                format!("{{apiVersion: v1, kind: ConfigMap, metadata: {{name: c{number}, namespace: prod}}}}");
+            person.write(&branch, &format!("{number}.yaml"), &manifest);
+        }
+        let old = source.repository.fetch().now_or_never().unwrap().unwrap();
+        let mut newer = None;
+        test.repository.inject_faults(move |call| {
+            if matches!(call, GitCall::Read) && newer.is_none() {
+                newer = Some(person.commit(&branch, [].into(), "newer"));
+            }
+            GitFault::None
+        });
+        let loaded = source.load(&old).now_or_never().unwrap().unwrap();
+        assert_ne!(loaded.commit, old);
+        assert_eq!(Some(loaded.commit.clone()), test.repository.tip(&test.branch));
+    }
+}

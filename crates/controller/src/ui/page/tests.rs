@@ -77,7 +77,8 @@ fn a_promotion_in_review_needs_a_person_and_a_name_that_a_shell_would_run_gets_n
         let agent = AgentKey::new("shop", name);
         let message =
             format!("all steps completed: the promotion is not in git yet: waiting for the merge of {request}");
-        let status = json!({"version": 2, "agent": agent, "phase": "awaiting promotion", "message": message});
+        let waits_for = json!({"reason": "Review", "what": "a person to review a pull request", "needsPerson": true});
+        let status = json!({"version": 2, "agent": agent, "phase": "awaiting promotion", "message": message, "waitsFor": waits_for});
         let view = Some(AgentView::of_branch(&serde_json::from_value(status).unwrap()));
         let links = RepositoryLinks::of_address("https://git.example.com/team/config");
         let (root, place, now) = (String::new(), String::new(), Timestamp::UNIX_EPOCH);
@@ -126,10 +127,10 @@ fn the_commands_name_the_config_branch_and_the_commit_that_undoes_a_promotion() 
 #[test]
 fn a_comparison_shows_both_answers_as_text() {
     let answers = json!({"message": "Hi", "stable": "Welcome", "candidate": "<b>Go away", "judge": "It is rude"});
-    let case = |stable| json!({"case": stable, "assertion": "", "stable": stable, "answers": answers});
-    let cases = json!({"total": 4, "passed": 3, "failed": [case("passed"), case("failed")]});
+    let case = |outcome| json!({"name": outcome, "outcome": outcome, "answers": answers});
+    let result = json!({"losses": 1, "wins": 1, "ties": 2, "cases": [case("loss"), case("win")]});
     let (agent, mut compared) = (AgentKey::new("shop", "bot"), metric("not worse than stable", &[0.5]));
-    compared.record.last[0].cases = serde_json::from_value(cases).unwrap();
+    compared.record.last[0].pairwise = serde_json::from_value(result).unwrap();
     let (id, now) = (RolloutId::new("r"), Timestamp::UNIX_EPOCH);
     let rollout = RolloutHistory { metrics: vec![compared], ..RolloutHistory::new(&agent, &id, "2", None, now) };
     let details = AgentDetails { rollout: Some(rollout), ..Default::default() };
