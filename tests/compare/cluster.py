@@ -120,6 +120,7 @@ class Story:
                 "--path=serin",
                 "--revert-path=apps",
                 "--poll-interval=1s",
+                "--status-interval=1s",
                 "--mirror-dir=mirror",
             ),
             *(f"--kubeconfig={self.plane.kubeconfig}", "--cluster-name=compare", "--listen=none", "--no-lease"),

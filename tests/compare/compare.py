@@ -13,13 +13,13 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import cluster
 import intended
 import responses
 import scenarios
 import upgrade
 from common import REPOSITORY, Change, Difference, Outcome, Setup
 
-import cluster
 import examples
 
 PARTS = {

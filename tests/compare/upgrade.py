@@ -3,10 +3,9 @@
 from collections.abc import Callable
 from contextlib import ExitStack
 
+from cluster import Story, has_available_pods, has_no_rollout, is_paused
 from common import Difference, Facts, Outcome, Setup, changes_between, git
 from control_plane import BROKEN_TAG, ControlPlane, Object, wait_until
-
-from cluster import Story, has_available_pods, has_no_rollout, is_paused
 
 # The log has this text when the controller begins to reconcile.
 READY = "loaded manifests"

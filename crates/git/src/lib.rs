@@ -2,11 +2,13 @@
 //!
 //! [`Repository`] has three implementations: [`mirror`] of a remote, [`checkout`] of a clone on
 //! this machine, and [`simulated`]. The git program fetches and pushes; git2 reads files and
-//! creates commits. Only this module names git2.
+//! creates commits. Only this crate names git2.
 //!
 //! `signature` and `remote` decide whose commits are applied.
 //!
 //! [`host`] has the APIs and the webhooks of git hosts.
+
+#![cfg_attr(test, expect(clippy::disallowed_methods, reason = "tests read the git objects that they have written"))]
 
 pub mod host;
 

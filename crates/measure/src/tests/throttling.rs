@@ -22,6 +22,7 @@ async fn busy(nth: usize, refusal: Reply) -> TestServer {
 }
 
 #[tokio::test]
+#[expect(clippy::disallowed_methods, reason = "the server waits in real time")]
 async fn only_the_refused_turn_is_repeated_after_the_wait_that_the_agent_asks_for() {
     let (pod, start) = (busy(2, refusal(429, 1)).await, Instant::now());
     let agent = Agent::new(&pod.url, &pod.url, "tests: [{turns: [{message: a}, {message: b}]}]");
