@@ -107,7 +107,7 @@ impl Twins {
             State::Rejected(build) => {
                 newest.runs(&stable_name, build)?;
                 let status = self.status("Degraded")?;
-                let is_rejected = status["rollout"].is_null() && status["rejectedCandidates"].is_array();
+                let is_rejected = status["rollout"].is_null() && status["state"]["rejected"].is_array();
                 require(is_rejected, format!("no version is rejected: {}", status["message"]))?;
                 newest.is_named_by(&status["stableVersion"])
             }
