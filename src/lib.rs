@@ -56,11 +56,11 @@
 //! With `follow.inPlace`, the tool also runs the pods. `engine/rules/in_place.rs` then takes the
 //! place of step 5, the plan has no pods, and step 7 always leaves the revert to a person.
 //!
-//! In the other setups, the version is in Serin's own manifests. [`reconcile`] fetches the config
-//! branch, [`manifest`] turns its files into valid objects, and [`apply`] finds out which of them
-//! differ from the cluster. Nothing is joined or blamed: [`decision`] turns a promotion or a
-//! rollback into an edit of the manifest. That commit is loaded like any other, and only then
-//! changes the live spec. `api/workload/properties.rs` compares the setups.
+//! In the other setups, the version is in Serin's own manifests. `controller/reconcile` fetches the
+//! config branch, `manifest` turns its files into valid objects, and `manifest/apply` finds out
+//! which of them differ from the cluster. Nothing is joined or blamed: `manifest/decision` turns a
+//! promotion or a rollback into an edit of the manifest. That commit is loaded like any other, and
+//! only then changes the live spec. `api/workload/properties.rs` compares the setups.
 //!
 //! # Glossary
 //!

@@ -41,7 +41,7 @@ pub struct Evaluation {
     /// The writes, in order. After an error the rest is skipped, and the next evaluation starts
     /// anew.
     pub plan: Plan,
-    /// What happened, to be reported once [`Stage::Record`] is done. No later evaluation repeats
+    /// What happened, to be reported once `Stage::Record` is done. No later evaluation repeats
     /// it.
     pub facts: Vec<Fact>,
     /// The decision to commit to the config branch. `None` also cancels an earlier decision that is

@@ -6,9 +6,10 @@
 //! "Pure" forbids all of this here, and `tests/it/architecture` checks it:
 //!
 //! * Reads and writes: the cluster, git, files, the network, variables and other processes. What
-//!   the engine needs is a field of the [`World`], and what it wants is part of the [`Evaluation`].
+//!   the engine needs is a field of the [`World`], and what it wants is part of the
+//!   [`Evaluation`](engine::Evaluation).
 //! * The clock and random numbers. The time is an argument, and ids come from the state.
-//! * Logs and metrics. The engine returns a [`Fact`] instead.
+//! * Logs and metrics. The engine returns a [`Fact`](facts::Fact) instead.
 //! * `async`, threads, and state that outlasts a call. What must be remembered is in the
 //!   [`RolloutState`].
 //!

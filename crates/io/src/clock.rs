@@ -1,5 +1,5 @@
 //! The clock. Decisions take the time as an argument, and
-//! [`reconcile`](serin_controller::reconcile) asks a [`Clock`] for it.
+//! `controller/reconcile` asks a [`Clock`] for it.
 
 use jiff::{SignedDuration, Timestamp};
 use parking_lot::Mutex;

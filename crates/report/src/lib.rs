@@ -3,7 +3,7 @@
 //! Serin writes these types to the status branch or the cluster, and `serin status` prints them.
 //! They are derived. Only an agent without a state, as in a new cluster, takes its state from them.
 //!
-//! [`AgentView`] has everything about one agent. Commands and pages only arrange it.
+//! [`view::AgentView`] has everything about one agent. Commands and pages only arrange it.
 //!
 //! | Question | File |
 //! |---|---|

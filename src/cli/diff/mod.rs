@@ -1,6 +1,6 @@
 //! `serin diff`: shows what a push would change in the cluster.
 //!
-//! It makes the same plan as the daemon ([`serin_manifest::apply::plan_sync`]) and tries each write
+//! It makes the same plan as the daemon (`manifest/apply/plan.rs`) and tries each write
 //! as a dry run. So the result includes defaults, CEL rules and admission webhooks.
 //!
 //! It never writes to the cluster or to git, and never prints a value of a Secret.

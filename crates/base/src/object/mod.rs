@@ -1,7 +1,7 @@
 //! Kubernetes objects as JSON.
 //!
 //! An object stays JSON from its manifest to the API server, so fields that Serin does not know are
-//! not lost. The types in [`serin_api`] are only for reading.
+//! not lost. The types in the crate `api` are only for reading.
 
 pub mod fields;
 mod image;

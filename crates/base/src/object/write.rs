@@ -1,5 +1,5 @@
 //! Writes to the cluster as plain data. The pure modules create them, and
-//! [`serin_controller::reconcile`] carries them out.
+//! `controller/reconcile` carries them out.
 
 use serde_json::{Map, Value};
 

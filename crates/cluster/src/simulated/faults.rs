@@ -55,7 +55,7 @@ pub enum ClusterFault {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Delivery {
     Arrives,
-    /// It is lost. [`super::SimulatedCluster::resync`] repeats it.
+    /// It is lost. The next resync repeats it.
     Lost,
 }
 

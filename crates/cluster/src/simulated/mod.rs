@@ -247,7 +247,7 @@ impl SimulatedCluster {
         self.state.lock().unwatched.insert(kind.clone());
     }
 
-    /// Repairs the watch of a kind. [`Self::resync`] repeats the lost notifications.
+    /// Repairs the watch of a kind. The next resync repeats the lost notifications.
     pub fn start_watching(&self, kind: &Kind) {
         self.state.lock().unwatched.remove(kind);
     }

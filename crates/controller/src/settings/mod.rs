@@ -1,8 +1,9 @@
-//! Settings: flags, environment variables and one settings file become validated [`Settings`].
+//! Settings: flags, environment variables and one settings file become validated
+//! [`Settings`](validated::Settings).
 //!
 //! `list.rs` declares each setting once: its flag, its key in the settings file, its default, and
 //! which commands have the flag. Given values are collected as text, each with its origin
-//! ([`GivenSettings`]). [`load`] then picks the value that counts (flag, then variable, then file,
+//! ([`GivenSettings`]). [`resolve`] picks the value that counts (flag, then variable, then file,
 //! then default), parses it, and reports all problems together.
 //!
 //! Invariant: no secret is printed, neither by `--print-config` nor in an error nor by `Debug`.

@@ -327,14 +327,14 @@ pub enum PhaseName {
     /// No rollout is in progress.
     #[default]
     Idle,
-    /// See [`Phase::Stepping`](super::Phase::Stepping).
+    /// See [`Phase::Stepping`].
     Stepping,
-    /// See [`Phase::AwaitingPromotion`](super::Phase::AwaitingPromotion).
+    /// See [`Phase::AwaitingPromotion`].
     #[serde(rename = "awaiting promotion")]
     AwaitingPromotion,
-    /// See [`Phase::Promoting`](super::Phase::Promoting).
+    /// See [`Phase::Promoting`].
     Promoting,
-    /// See [`Phase::RollingBack`](super::Phase::RollingBack).
+    /// See [`Phase::RollingBack`].
     #[serde(rename = "rolling back")]
     RollingBack,
 }

@@ -3,7 +3,7 @@
 //! After a crash or a restart, Serin reads it and continues. Only Serin may write it. If it is
 //! lost, for example with the whole cluster, the rollout starts again at its first step. The status
 //! branch remembers the part that does not depend on the cluster
-//! ([`RolloutState::without_cluster`]), such as the rejected candidates.
+//! ([`recorded::RolloutState::without_cluster`]), such as the rejected candidates.
 //!
 //! `recorded` has the whole state. `known_versions` says what makes a version proven, rejected or
 //! promoted.

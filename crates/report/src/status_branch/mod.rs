@@ -2,8 +2,8 @@
 //!
 //! | Path | Contents |
 //! |---|---|
-//! | `<namespace>/<agent>/status.yaml` | [`AgentStatus`](crate::AgentStatus) |
-//! | `<namespace>/<agent>/history/<rollout>.yaml` | [`RolloutHistory`](crate::RolloutHistory) |
+//! | `<namespace>/<agent>/status.yaml` | [`AgentStatus`] |
+//! | `<namespace>/<agent>/history/<rollout>.yaml` | [`RolloutHistory`] |
 //! | `cluster.yaml` | [`ClusterRecord`] |
 //! | `_sources/<source>.yaml` | the commit that the statuses are about, and what is refused |
 //! | `README.md` | a table of all agents, which git hosts show as a page |

@@ -162,7 +162,7 @@ struct View<'a> {
 }
 
 impl Views<'_> {
-    /// The input for [`plan_sync`](serin_manifest::apply::plan_sync).
+    /// The input for `plan_sync`.
     pub(crate) fn source_views(&self) -> SourceViews<'_> {
         SourceViews(self.0.iter().map(View::source_view).collect())
     }
