@@ -1,7 +1,7 @@
 //! A real control plane: etcd, kube-apiserver and kube-controller-manager.
 //!
 //! All tests of a process share one, and each has its own namespace. There are no nodes:
-//! [`super::kubelet`] writes the status of pods, unless a test starts a `Node` of the mesh.
+//! [`super::kubelet`] writes the status of pods.
 
 use std::fmt::Write as _;
 use std::io::{Read as _, Seek as _, SeekFrom};
