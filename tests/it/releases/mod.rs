@@ -246,7 +246,7 @@ fn an_upgrade_changes_no_pods_and_no_state() {
         }
         for ((name, ..), before) in AGENTS.iter().zip(states) {
             let mut after = serde_json::json!(state(&simulation, name));
-            let before = serde_json::json!(before);
+            let mut before = serde_json::json!(before);
             // A later addition: since when stable runs its version.
             for (index, proven) in
                 after.get_mut("proven").and_then(Value::as_array_mut).into_iter().flatten().enumerate()
@@ -254,8 +254,12 @@ fn an_upgrade_changes_no_pods_and_no_state() {
                 let known = &before["proven"][index];
                 proven.as_object_mut().unwrap().retain(|key, _| key != "release" || known.get(key).is_some());
             }
-            // The first releases did not store what they observed about the pods.
-            after.as_object_mut().unwrap().retain(|key, _| key != "pods" || before.get(key).is_some());
+            // Later releases also observe more about the pods.
+            for (key, observed) in after["pods"].as_object().into_iter().flatten() {
+                if before["pods"].get(key).is_none() {
+                    before["pods"][key] = observed.clone();
+                }
+            }
             assert_eq!(after, before, "{}: {name}", release.display());
         }
     }
