@@ -4,14 +4,12 @@
 
 use std::slice::from_ref;
 
-use serde::de::DeserializeOwned;
-
 use serin_base::ids::{BlobId, CommitSha, SourceName, TreePath};
-use serin_engine::stored::{FormatError, read_document};
+use serin_engine::stored::FormatError;
 use serin_git::{Repository, RepositoryError, Snapshot};
 use serin_report::ClusterRecord;
 use serin_report::applied::SourceRecord;
-use serin_report::status_branch::{CLUSTER, DEFAULT_PREFIX, SOURCES};
+use serin_report::status_branch::{CLUSTER, DEFAULT_PREFIX, SOURCES, StatusFile};
 
 /// Serin writes no larger files, but anybody with access to the branch can. They are not read.
 pub const MAX_FILE_BYTES: u64 = 4 << 20;
@@ -20,7 +18,7 @@ pub const MAX_FILE_BYTES: u64 = 4 << 20;
 pub type StatusDocument<T> = Result<T, FormatError>;
 
 /// The documents with these ids, in the same order.
-pub async fn read_blobs<T: DeserializeOwned>(
+pub async fn read_blobs<T: StatusFile>(
     repository: &dyn Repository,
     blobs: &[BlobId],
 ) -> Result<Vec<StatusDocument<T>>, RepositoryError> {
@@ -29,7 +27,7 @@ pub async fn read_blobs<T: DeserializeOwned>(
 }
 
 /// The document with this id.
-pub async fn read_blob<T: DeserializeOwned>(
+pub async fn read_blob<T: StatusFile>(
     repository: &dyn Repository,
     blob: &BlobId,
 ) -> Result<StatusDocument<T>, RepositoryError> {
@@ -38,7 +36,7 @@ pub async fn read_blob<T: DeserializeOwned>(
 }
 
 /// The document in a file at a commit. `None`: it is missing or invalid.
-pub async fn read_file<T: DeserializeOwned>(
+pub async fn read_file<T: StatusFile>(
     repository: &dyn Repository,
     commit: &CommitSha,
     path: &TreePath,
@@ -81,6 +79,6 @@ pub async fn read_sources(
 }
 
 /// `contents` are `None` if the file is too large.
-fn parse_file<T: DeserializeOwned>(contents: Option<&[u8]>) -> StatusDocument<T> {
-    read_document(contents.ok_or_else(|| FormatError::Invalid("file too large".to_owned()))?)
+fn parse_file<T: StatusFile>(contents: Option<&[u8]>) -> StatusDocument<T> {
+    T::read(contents.ok_or_else(|| FormatError::Invalid("file too large".to_owned()))?)
 }

@@ -6,11 +6,10 @@ use crate::cli::common::clone::{CloneDepth, UserClone};
 use crate::cli::common::user_git::read_git;
 use serin_base::ids::{BranchName, TreePath};
 use serin_controller::settings::GivenSettings;
-use serin_engine::stored::read_document;
 use serin_io::clock::{Clock as _, SystemClock};
 use serin_report::ClusterRecord;
 use serin_report::applied::SourceRecord;
-use serin_report::status_branch::{CLUSTER, DEFAULT_PREFIX, SOURCES};
+use serin_report::status_branch::{CLUSTER, DEFAULT_PREFIX, SOURCES, StatusFile as _};
 
 /// The status branches of a repository, with the records of their clusters. `None`: an earlier
 /// version of Serin wrote the branch, or the cluster does not run any more.
@@ -52,7 +51,7 @@ impl UserClone {
         let now = SystemClock.now();
         let record = |reference: &str| {
             let file = self.file_at(reference, CLUSTER)?;
-            read_document::<ClusterRecord>(file.as_bytes()).ok().filter(|record| record.is_active(now))
+            ClusterRecord::read(file.as_bytes()).ok().filter(|record| record.is_active(now))
         };
         let mut list = self.git(&["for-each-ref", "--format=%(refname)"]);
         let listed = read_git(list.args(patterns.iter().map(|names| self.tracking(names))));
@@ -65,8 +64,9 @@ impl UserClone {
     pub(crate) fn source_records(&self, branch: &BranchName) -> BTreeMap<TreePath, SourceRecord> {
         let reference = self.tracking(branch.as_str());
         let files = self.read(&["ls-tree", "--name-only", &reference, SOURCES]).unwrap_or_default();
-        let read =
-            |file: &str| Some((TreePath::new(file), read_document(self.file_at(&reference, file)?.as_bytes()).ok()?));
+        let read = |file: &str| {
+            Some((TreePath::new(file), SourceRecord::read(self.file_at(&reference, file)?.as_bytes()).ok()?))
+        };
         files.lines().filter_map(read).collect()
     }
 }

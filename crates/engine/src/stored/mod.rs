@@ -103,10 +103,10 @@ pub fn read_status(status: &Value, agent: &Object) -> Result<RolloutState, Forma
 /// # Errors
 /// If it is invalid, or has a newer format.
 pub fn read_document<T: DeserializeOwned>(contents: &[u8]) -> Result<T, FormatError> {
-    // The types accept only the current `version`, which needs no migration.
-    if let Ok(current) = serde_saphyr::from_slice(contents) {
-        return Ok(current);
-    }
+    typed(&migrated_document(contents)?)
+}
+
+fn migrated_document(contents: &[u8]) -> Result<Value, FormatError> {
     let invalid = |error: serde_saphyr::Error| FormatError::Invalid(one_line(&error.without_snippet().to_string()));
     let mut document: Value = serde_saphyr::from_slice(contents).map_err(invalid)?;
     let version = document.get("version").ok_or_else(|| FormatError::Invalid("missing field `version`".to_owned()))?;
@@ -116,7 +116,7 @@ pub fn read_document<T: DeserializeOwned>(contents: &[u8]) -> Result<T, FormatEr
         }
         from_1::migrate_document(&mut document)?;
     }
-    typed(&document)
+    Ok(document)
 }
 
 fn supported(version: &Value) -> Result<u64, FormatError> {

@@ -21,7 +21,6 @@ use std::borrow::Borrow;
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-use serde::de::DeserializeOwned;
 use sha2::{Digest as _, Sha256};
 
 use crate::ClusterRecord;
@@ -81,6 +80,26 @@ pub fn render_source(source: &SourceName, record: &SourceRecord) -> (TreePath, V
     (source_path(source), to_yaml(record).into_bytes())
 }
 
+/// A document of the status branch. Unlike with a generic function, no other crate compiles its
+/// large deserializer again.
+pub trait StatusFile: Sized {
+    /// # Errors
+    /// If the file is invalid, or has a newer format.
+    fn read(contents: &[u8]) -> Result<Self, FormatError>;
+}
+
+macro_rules! status_files {
+    ($($document:ty),*) => {$(
+        impl StatusFile for $document {
+            fn read(contents: &[u8]) -> Result<Self, FormatError> {
+                read_document(contents)
+            }
+        }
+    )*};
+}
+
+status_files!(AgentStatus, ClusterRecord, RolloutHistory, SourceRecord);
+
 fn to_yaml<T: Serialize>(value: &T) -> String {
     let yaml = serde_saphyr::to_string(value).expect("the values have only strings, numbers, lists and objects");
     format!("{HEADER}{yaml}")
@@ -92,8 +111,8 @@ fn to_yaml<T: Serialize>(value: &T) -> String {
 /// # Errors
 /// If the file has a newer format, and so must not be overwritten.
 pub fn migrate_file(path: &TreePath, contents: &mut Vec<u8>) -> Result<(), FormatError> {
-    fn rewritten<T: Serialize + DeserializeOwned>(contents: &[u8]) -> Result<String, FormatError> {
-        Ok(to_yaml(&read_document::<T>(contents)?))
+    fn rewritten<T: Serialize + StatusFile>(contents: &[u8]) -> Result<String, FormatError> {
+        Ok(to_yaml(&T::read(contents)?))
     }
     if path.as_str() == DASHBOARD || contents.starts_with(format!("{HEADER}version: {FORMAT_VERSION}\n").as_bytes()) {
         return Ok(());

@@ -440,3 +440,16 @@ fn an_earlier_release_without_a_verdict_is_pending() {
     let status: AgentStatus = read_document(text.as_bytes()).unwrap();
     assert_eq!(status.verdict().unwrap().state, serin_engine::status::verdict::VerdictState::Pending);
 }
+
+#[test]
+fn a_text_that_looks_like_another_scalar_stays_a_text() {
+    let digests =
+        ["1234567890123456789012345678901234567890", "0123456789012345", "12e4567890123456", "0b10101010101010"];
+    let others =
+        ["089", "0B1", "0x1f", "0o17", "1_000", "1.10", "1e3", ".inf", "1:30", "yes", "N", "off", "~", "null", ""];
+    for text in digests.into_iter().chain(others) {
+        let mut status = AgentStatus::not_applied(AgentKey::new("shop", "bot"), text.to_owned());
+        status.labels.insert(text.to_owned(), text.to_owned());
+        assert_eq!(AgentStatus::read(to_yaml(&status).as_bytes()), Ok(status));
+    }
+}

@@ -20,11 +20,10 @@ use serin_engine::engine::Evaluation;
 use serin_engine::facts::Fact;
 use serin_engine::plan::MAX_DELAY;
 use serin_engine::status::report::RolloutReport;
-use serin_engine::stored::read_document;
 use serin_manifest::decision::{Decision, Outcome};
 use serin_report::history::{RolloutHistory, add_measurements};
 use serin_report::status::AgentStatus;
-use serin_report::status_branch::{Overview, history_path};
+use serin_report::status_branch::{Overview, StatusFile as _, history_path};
 use serin_report::view::measurements;
 use serin_report::{RolloutOutcome, RolloutStart};
 
@@ -542,7 +541,7 @@ impl CachedAgent {
 
     fn restore_histories(&mut self, files: &BTreeMap<TreePath, Vec<u8>>, searched: &BTreeSet<TreePath>) {
         for known in self.histories.iter_mut().filter(|known| known.is_partial && searched.contains(&known.path())) {
-            let before = files.get(&known.path()).and_then(|file| read_document::<RolloutHistory>(file).ok());
+            let before = files.get(&known.path()).and_then(|file| RolloutHistory::read(file).ok());
             if let Some(before) = before {
                 known.history.continue_from(before);
             }

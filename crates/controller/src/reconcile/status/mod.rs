@@ -25,13 +25,12 @@ use serin_api::duration::after;
 use serin_base::commit::message::with_prefix;
 use serin_base::ids::{AgentKey, BranchName, CommitSha, SourceName, TreePath};
 use serin_base::object::{Kind, ObjectKey};
-use serin_engine::stored::read_document;
 use serin_git::{NewCommit, Publication, PublishOutcome};
 use serin_report::applied::SourceRecord;
 use serin_report::status::AgentStatus;
 use serin_report::status_branch::{
-    CLUSTER, DASHBOARD, Overview, SOURCES, commit_message, is_status_path, limit_histories, render_cluster,
-    render_files, render_source, source_path,
+    CLUSTER, DASHBOARD, Overview, SOURCES, StatusFile as _, commit_message, is_status_path, limit_histories,
+    render_cluster, render_files, render_source, source_path,
 };
 
 /// How often one pass tries again after somebody else has pushed first.
@@ -283,14 +282,14 @@ impl Controller {
         let files = read_files(writer, &snapshot, is_wanted).await?;
         self.status.cache.restore_histories(sources, &files, &histories);
         for source in sources {
-            if let Some(Ok(record)) = files.get(&source_path(source)).map(|file| read_document::<SourceRecord>(file)) {
+            if let Some(Ok(record)) = files.get(&source_path(source)).map(|file| SourceRecord::read(file)) {
                 self.status.tools.restore(source, record.tools);
             }
         }
         let knows_all_agents = self.status.branches.knows_all_agents(pass);
         // Parse outside the cache's lock, which each pass needs. One file at a time saves memory.
         let statuses = files.iter().filter(|(path, _)| is_status_path(path));
-        for published in statuses.filter_map(|(_, file)| read_document::<AgentStatus>(file).ok()) {
+        for published in statuses.filter_map(|(_, file)| AgentStatus::read(file).ok()) {
             self.status.cache.restore_status(sources, &published);
             if knows_all_agents {
                 self.status.cache.end_deleted(&writer.options.name, published, self.clock.now());

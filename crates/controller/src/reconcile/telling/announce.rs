@@ -17,10 +17,10 @@ use crate::reconcile::{Controller, NextTasks, PassError, Task};
 use crate::telemetry::event;
 use serin_base::ids::{AgentKey, CommitSha, RolloutId, TreePath};
 use serin_engine::state::untold::OutcomeReceipt;
-use serin_engine::stored::read_document;
 use serin_git::host::allowance::{HostCall, Urgency};
 use serin_git::host::{CommitState, GitHost, HostError, HostFault};
 use serin_report::history::RolloutHistory;
+use serin_report::status_branch::StatusFile as _;
 
 /// How long changes are collected.
 pub(super) const DELAY: SignedDuration = SignedDuration::from_secs(2);
@@ -223,7 +223,7 @@ impl Controller {
             let is_recent =
                 |path: &TreePath| path.as_str().split_once("/history/").is_some_and(|(_, id)| id >= since.as_str());
             histories.extend(
-                read_files(writer, &snapshot, is_recent).await?.values().filter_map(|it| read_document(it).ok()),
+                read_files(writer, &snapshot, is_recent).await?.values().filter_map(|it| RolloutHistory::read(it).ok()),
             );
         }
         let is_orphan = |it: &&RolloutHistory| orphans.contains(&(it.agent.clone(), it.rollout.clone()));

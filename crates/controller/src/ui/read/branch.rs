@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use serde::de::DeserializeOwned;
 
 use crate::status_reader::{read_blob, read_sources};
 use crate::ui::page::{ListedAgent, RepositoryLinks};
@@ -17,7 +16,7 @@ use serin_git::{Repository, RepositoryError, Snapshot};
 use serin_report::applied::SourceRecord;
 use serin_report::history::RolloutHistory;
 use serin_report::status::AgentStatus;
-use serin_report::status_branch::{history_directory, is_status_path, status_path};
+use serin_report::status_branch::{StatusFile, history_directory, is_status_path, status_path};
 use serin_report::view::AgentView;
 
 /// How often the branch is fetched while a page is open. By default, Serin writes it half as often.
@@ -147,11 +146,7 @@ async fn read_tip(
     Ok(BranchFiles { snapshot: Some(snapshot), written_at, records })
 }
 
-async fn read_file<T: DeserializeOwned>(
-    repository: &dyn Repository,
-    path: &TreePath,
-    blob: &BlobId,
-) -> Result<T, String> {
+async fn read_file<T: StatusFile>(repository: &dyn Repository, path: &TreePath, blob: &BlobId) -> Result<T, String> {
     let failure = |why: String| format!("cannot read {path}: {why}");
     let document = read_blob(repository, blob).await.map_err(|error| failure(Chain(&error).to_string()))?;
     document.map_err(|why| failure(why.to_string()))
