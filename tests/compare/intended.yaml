@@ -202,3 +202,10 @@
     place: \.conversation\.(compareResponses|tests\[\d+\]\..*)$
     old: '\(absent\)|"answers at all"|"regex"|"\\\\S"'
     new: '.*'
+
+0.7.0:
+  - why: The YAML library lists the expected fields in other words.
+    note: on one that quotes an invalid freeze file
+    kind: scenario
+    old: '.*unknown field `\w+`, expected one of reason, windows'
+    new: '.*unknown field `\w+`, expected `reason` or `windows`'
