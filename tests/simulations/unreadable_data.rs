@@ -6,7 +6,7 @@ use super::*;
 const STATUS_FILE: &str = "prod/agent/status.yaml";
 
 impl AgentTest {
-    fn patch_state(&self, patch: &Value) {
+    pub(super) fn patch_state(&self, patch: &Value) {
         let key = ObjectKey::new(Kind::AGENT_ROLLOUT, "prod", "agent");
         self.cluster.edit_status("kubectl", &key, |live| live.merge(&json!({"status": patch})));
     }
@@ -67,6 +67,27 @@ fn an_unreadable_state_keeps_the_pods_and_the_routes_until_it_is_repaired() {
             assert_eq!(test.health().0, AgentHealth::Paused);
         }
     }
+}
+
+#[test]
+fn a_restart_keeps_a_stopped_agent_and_its_last_decision_on_the_status_branch() {
+    let mut test = AgentTest::alone(STEPS);
+    test.run_for(60);
+    test.push_candidate("2.0.0", STEPS);
+    test.run_for(3600);
+    let outcome = |test: &AgentTest| {
+        read_document::<AgentStatus>(test.published(STATUS_FILE).as_bytes()).unwrap().last_outcome.unwrap()
+    };
+    let promotion = outcome(&test);
+    assert!(promotion.decision_commit.is_some());
+    test.patch_state(&json!({"startedRollouts": "many"}));
+    test.restart();
+    for _ in 0..12 {
+        test.run_for(10);
+        assert!(test.published("README.md").contains("prod/agent"), "{}", test.published("README.md"));
+        assert_eq!(outcome(&test), promotion);
+    }
+    assert_eq!(test.health().0, AgentHealth::Degraded);
 }
 
 #[test]

@@ -40,6 +40,10 @@ impl ReleaseWait {
 
     /// Where the release stands, if the Deployment has the release `now`.
     pub fn result(&mut self, now: Option<&ReleaseId>, agent: Option<&Object>) -> ChangeResult {
+        self.progress(now, agent).or_stopped(&agent.map(AgentCondition::all_of).unwrap_or_default())
+    }
+
+    fn progress(&mut self, now: Option<&ReleaseId>, agent: Option<&Object>) -> ChangeResult {
         if let AwaitedRelease::Live(awaited) = &self.awaited
             && !now.is_some_and(|now| now.has_version_of(awaited))
         {

@@ -1,7 +1,9 @@
 //! What a verdict means for both forms of `serin wait`.
 
 use super::applied::SourceRecord;
-use super::status::AgentStatus;
+use super::health::known;
+use super::status::{AgentCondition, AgentStatus};
+use serin_api::conditions::Reason;
 use serin_api::workload::RolloutMode;
 use serin_base::ids::AgentKey;
 use serin_base::object::ObjectKey;
@@ -35,6 +37,17 @@ impl ChangeResult {
 
     pub fn is_open_or_failed(&self) -> bool {
         self.is_failure() || matches!(self, Self::Pending(_))
+    }
+
+    /// If Serin cannot reconcile the agent with these `conditions`, a wait names that cause.
+    pub fn or_stopped(self, conditions: &[AgentCondition]) -> Self {
+        let failure = conditions.iter().find(|condition| known(&condition.reason) == Some(Reason::ReconcileFailed));
+        match (self, failure) {
+            (Self::Pending(text), Some(failure)) if !text.contains(&failure.message) => {
+                Self::Pending(failure.message.clone())
+            }
+            (result, _) => result,
+        }
     }
 
     /// `None`: Serin applies the manifest of this followed `agent`.

@@ -108,7 +108,8 @@ impl AwaitedSource {
                 (Some(_), None) => Some(without_release(&later).unwrap_or_else(|| change.result(&later))),
                 (None, _) => Some(change.result(&later)),
             };
-            self.changes[index].1 = found.unwrap_or(result);
+            let conditions = later.status.as_ref().map_or(&[][..], |status| &status.conditions);
+            self.changes[index].1 = found.unwrap_or(result).or_stopped(conditions);
         }
         for index in 0..self.syncs.len() {
             let sync = &self.syncs[index];

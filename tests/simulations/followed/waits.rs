@@ -322,3 +322,16 @@ fn a_commit_that_only_shares_a_failed_release_is_not_called_its_cause() {
     test.assert_git_wait(&harmless, FAILED, shared);
     assert!(!test.assert_git_wait(&bad, FAILED, "rolled back").output.contains(shared));
 }
+
+#[test]
+fn a_wait_for_a_stopped_agent_names_the_cause() {
+    let mut app = AppTest::followed();
+    app.test.patch_state(&json!({"formatVersion": 3}));
+    let commit = app.release("brief", "kind", 40);
+    app.test.assert_git_wait(&commit, None, "format version 3 is newer");
+    app.test.assert_result(&commit, "format version 3 is newer");
+
+    app.test.patch_state(&json!({"formatVersion": 2}));
+    app.test.run_for(900);
+    app.test.assert_git_wait(&commit, PASSED, "is live");
+}

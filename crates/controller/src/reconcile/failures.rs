@@ -2,7 +2,7 @@
 //!
 //! The failure of an agent is its condition `Reconciled`. The failure of any other task is a
 //! problem of its source. Both reach `serin status`, the status branch and a metric, also if the
-//! condition cannot be written.
+//! condition cannot be written. Stored data that cannot be read is shown at once.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -34,7 +34,7 @@ pub(super) struct Failures(Mutex<BTreeMap<Task, FailingTask>>);
 struct FailingTask {
     since: Timestamp,
     why: String,
-    /// Whether it had lasted for [`PATIENCE`] when a pass began.
+    /// Whether it had lasted for [`PATIENCE`] when a pass began, or cannot end by itself.
     is_shown: bool,
     /// Whether the current pass has failed too.
     is_repeated: bool,
@@ -60,6 +60,13 @@ impl Failures {
         let failure = all.entry(task.clone()).or_insert_with(new);
         if !std::mem::replace(&mut failure.is_repeated, true) && !has_same_words(&failure.why, &why) {
             failure.why = why;
+        }
+    }
+
+    /// Shows the failure of a task from its next pass on.
+    pub(super) fn show(&self, task: &Task) {
+        if let Some(failure) = self.0.lock().get_mut(task) {
+            failure.is_shown = true;
         }
     }
 

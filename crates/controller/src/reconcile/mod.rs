@@ -296,6 +296,9 @@ impl Controller {
         let mut result = self.pass(leading, task, source.map(AsRef::as_ref), shown.as_deref()).await;
         if let Err(error) = &result {
             self.note_failure(task, &format!("{}: {}", task.failure(error), Chain(error)));
+            if matches!(error, PassError::State(_) | PassError::StatusFile { .. }) {
+                self.failures.show(task);
+            }
         }
         let is_over = self.failures.end(task);
         if let Ok(next) = &mut result {

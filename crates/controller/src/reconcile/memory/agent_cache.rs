@@ -533,7 +533,9 @@ impl CachedAgent {
     fn add_decision_commit(&self, status: &mut AgentStatus) {
         let Some(last) = &mut status.last_outcome else { return };
         let history = self.histories.iter().find(|known| known.history.rollout == last.rollout);
-        last.decision_commit = history.and_then(|known| known.history.commit_of(last.outcome)).cloned();
+        if let Some(commit) = history.and_then(|known| known.history.commit_of(last.outcome)) {
+            last.decision_commit = Some(commit.clone());
+        }
         if let Some(before) = self.status().and_then(|before| before.last_outcome) {
             last.keep_commit(&before);
         }
