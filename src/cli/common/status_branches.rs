@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 
 use crate::cli::common::clone::{CloneDepth, UserClone};
 use crate::cli::common::user_git::read_git;
+use crate::cli::exit::{ExitStatus, Failure};
 use serin_base::ids::{BranchName, TreePath};
 use serin_controller::settings::GivenSettings;
+use serin_engine::stored::{FormatError, migrated_document};
 use serin_io::clock::{Clock as _, SystemClock};
 use serin_report::ClusterRecord;
 use serin_report::applied::SourceRecord;
@@ -25,6 +27,17 @@ pub(crate) fn named_branch(given: &GivenSettings) -> Option<BranchName> {
 pub(crate) fn status_patterns(own: Option<&BranchName>) -> Vec<String> {
     let own = own.map(BranchName::as_str).filter(|own| !own.starts_with(DEFAULT_PREFIX));
     own.map(str::to_owned).into_iter().chain([format!("{DEFAULT_PREFIX}*")]).collect()
+}
+
+/// Fails if a file of a status branch has a newer format.
+pub(crate) fn check_format(branch: &BranchName, contents: &[u8]) -> Result<(), Failure> {
+    match migrated_document(contents) {
+        Err(newer @ FormatError::Newer(_)) => {
+            let why = format!("cannot read branch {branch}: {newer}");
+            Err(Failure::message(ExitStatus::Unavailable, why).hint("upgrade Serin"))
+        }
+        Ok(_) | Err(FormatError::Invalid(_)) => Ok(()),
+    }
 }
 
 impl UserClone {
@@ -58,6 +71,14 @@ impl UserClone {
         let tracking = self.tracking("");
         let branch = |reference: &str| Some((BranchName::new(reference.strip_prefix(&tracking)?), record(reference)));
         listed.unwrap_or_default().lines().filter_map(branch).collect()
+    }
+
+    /// Fails if a newer Serin writes a fetched status branch. Its cluster must not seem to be gone.
+    pub(crate) fn check_format(&self, branch: &BranchName) -> Result<(), Failure> {
+        let reference = self.tracking(branch.as_str());
+        let files = self.read(&["ls-tree", "--name-only", &reference, CLUSTER, SOURCES]).unwrap_or_default();
+        let check = |file| check_format(branch, self.file_at(&reference, file).unwrap_or_default().as_bytes());
+        files.lines().try_for_each(check)
     }
 
     /// The records of the sources on a fetched status branch, by their files.

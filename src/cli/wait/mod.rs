@@ -249,21 +249,23 @@ fn await_clusters(
 ) -> Result<Vec<AwaitedCluster>, Failure> {
     let clone = poll.clone;
     let read = || {
-        let clusters = clone.cluster_records(patterns).into_iter();
+        let mut clusters = clone.cluster_records(patterns);
+        clusters.retain(|branch, _| own.is_none_or(|own| own == branch));
+        clusters.keys().try_for_each(|branch| clone.check_format(branch))?;
         // The branch of a cluster that is gone would never change.
-        let clusters = clusters.filter(|(branch, record)| own.map_or(record.is_some(), |own| own == branch));
+        let clusters = clusters.into_iter().filter(|(_, record)| own.is_some() || record.is_some());
         let clusters: Vec<_> = clusters
             .map(|(branch, record)| AwaitedCluster { sources: clone.source_records(&branch), branch, record })
             .collect();
-        clusters.iter().any(|cluster| !cluster.sources.is_empty()).then_some(clusters)
+        Ok::<_, Failure>(clusters.iter().any(|cluster| !cluster.sources.is_empty()).then_some(clusters))
     };
     fetch(clone, patterns)?;
-    let mut clusters = read();
+    let mut clusters = read()?;
     if clusters.is_none() && poll.timeout.is_some() {
         print_note("waiting for the first status of Serin");
         while clusters.is_none() && !poll.is_timed_out() {
             poll.fetch_after_pause(patterns);
-            clusters = read();
+            clusters = read()?;
         }
     }
     let hint = match poll.timeout {

@@ -5,10 +5,11 @@ use super::awaited::GitLog;
 use super::other_files::{AwaitedSync, SyncProgress};
 use super::source::{AwaitedSource, unseen};
 use crate::cli::common::connect::repository_failure;
+use crate::cli::common::status_branches::check_format;
 use crate::cli::exit::Failure;
 use serin_base::ids::{AgentKey, CommitSha, TreePath};
 use serin_base::object::ObjectKey;
-use serin_controller::status_reader::{read_blob, read_file};
+use serin_controller::status_reader::{MAX_FILE_BYTES, read_blob, read_file};
 use serin_git::RepositoryError;
 use serin_report::applied::SourceRecord;
 use serin_report::commit_result::LaterState;
@@ -21,6 +22,9 @@ use serin_report::wait::ChangeResult;
 impl AwaitedSource {
     /// Reads the new commits of the status branch, up to its `tip`.
     pub(super) async fn replay(&mut self, log: &dyn GitLog, tip: &CommitSha) -> Result<(), Failure> {
+        if self.read.as_ref() != Some(tip) {
+            self.check_formats(tip).await?;
+        }
         let unread = self.unread(log, tip).await?;
         for at in &unread {
             let is_open = self.changes.iter().any(|(_, result)| self.may_change(result))
@@ -32,6 +36,18 @@ impl AwaitedSource {
         }
         if self.read.is_none() {
             self.read_unreported_syncs(tip).await.map_err(repository_failure)?;
+        }
+        Ok(())
+    }
+
+    /// Fails if a file that this wait needs has a newer format, as after an upgrade of the cluster.
+    async fn check_formats(&self, tip: &CommitSha) -> Result<(), Failure> {
+        let repository = self.manifests.repository();
+        let agents = self.changes.iter().filter_map(|(change, _)| change.key.as_agent());
+        for path in agents.map(|agent| status_path(&agent)).chain([self.place.file.clone()]) {
+            let blob = repository.blob_at(tip, &path).await.map_err(repository_failure)?;
+            let files = repository.read(blob.as_slice(), MAX_FILE_BYTES).await.map_err(repository_failure)?;
+            files.iter().flatten().try_for_each(|contents| check_format(&self.place.status_branch, contents))?;
         }
         Ok(())
     }

@@ -34,4 +34,5 @@ mod servers;
 mod settings;
 mod status;
 mod status_agent;
+mod wait;
 mod watch;

@@ -335,3 +335,13 @@ fn a_wait_for_a_stopped_agent_names_the_cause() {
     app.test.run_for(900);
     app.test.assert_git_wait(&commit, PASSED, "is live");
 }
+
+#[test]
+#[should_panic(expected = "format version 3 is newer")]
+fn a_wait_ends_at_a_status_with_a_newer_format() {
+    let mut app = AppTest::followed();
+    let commit = app.release("brief", "kind", 40);
+    let status = app.test.published("prod/agent/status.yaml");
+    app.test.write_status_file(&status.replacen("version: 2\n", "version: 3\n", 1));
+    wait_in_git(&app.test, &AgentKey::new("prod", "agent"), None, &commit);
+}

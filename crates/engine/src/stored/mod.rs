@@ -49,7 +49,7 @@ impl FormatError {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "cannot read the state in AgentRollout \"{agent}\": {why}; {}",
-    why.advice("restore the object, or delete it to restart any rollout at its first step")
+    why.advice("correct it with `kubectl edit --subresource status`, or delete it to restart any rollout at its first step")
 )]
 pub struct UnreadableState {
     agent: AgentKey,
@@ -106,7 +106,11 @@ pub fn read_document<T: DeserializeOwned>(contents: &[u8]) -> Result<T, FormatEr
     typed(&migrated_document(contents)?)
 }
 
-fn migrated_document(contents: &[u8]) -> Result<Value, FormatError> {
+/// Such a document in the current format.
+///
+/// # Errors
+/// If it is no YAML, or has a newer format.
+pub fn migrated_document(contents: &[u8]) -> Result<Value, FormatError> {
     let invalid = |error: serde_saphyr::Error| FormatError::Invalid(one_line(&error.without_snippet().to_string()));
     let mut document: Value = serde_saphyr::from_slice(contents).map_err(invalid)?;
     let version = document.get("version").ok_or_else(|| FormatError::Invalid("missing field `version`".to_owned()))?;
