@@ -25,7 +25,7 @@ impl AgentTest {
         objects.map(without_status).collect()
     }
 
-    fn write_status_file(&self, text: &str) {
+    pub(super) fn write_status_file(&self, text: &str) {
         let files = [(TreePath::new(STATUS_FILE), Some(text.as_bytes().to_vec()))].into();
         self.repository.person("A Person").commit(&BranchName::new(STATUS_BRANCH), files, "a change");
     }
@@ -35,7 +35,7 @@ impl AgentTest {
 fn an_unreadable_state_keeps_the_pods_and_the_routes_until_it_is_repaired() {
     for (damage, repair, words) in [
         (json!({"startedRollouts": "many"}), json!({"startedRollouts": 1}), "startedRollouts: invalid type"),
-        (json!({"pods": {"room": "some"}}), json!({"pods": {"room": null}}), "restore the object"),
+        (json!({"pods": {"room": "some"}}), json!({"pods": {"room": null}}), "kubectl edit --subresource status"),
         (json!({"formatVersion": 3}), json!({"formatVersion": 2}), "format version 3 is newer"),
     ] {
         for restarts in [false, true] {
@@ -55,10 +55,12 @@ fn an_unreadable_state_keeps_the_pods_and_the_routes_until_it_is_repaired() {
             let view = test.view();
             assert_eq!(view.health, AgentHealth::Degraded);
             assert!(view.status.message.contains(words), "{}", view.status.message);
+            assert!(view.status.message.ends_with("a candidate runs, and keeps its traffic"));
             let condition = test.condition("Reconciled").unwrap();
             assert!(condition["message"].as_str().unwrap().contains(words), "{condition}");
             let (health, message) = test.health();
             assert!(health == AgentHealth::Degraded && message.contains(words), "{damage}: {message}");
+            assert_eq!(message.ends_with("the weight may be out of date"), restarts, "{message}");
             assert_eq!(test.published_state(), published);
 
             test.patch_state(&repair);

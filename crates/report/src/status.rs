@@ -237,7 +237,8 @@ impl AgentStatus {
 
     /// The last known status of an agent that Serin has stopped, with its `live` conditions.
     pub fn stopped(self, live: &Object, why: &str) -> Self {
-        Self { message: why.to_owned(), waits_for: None, conditions: AgentCondition::all_of(live), ..self }
+        let note = if self.rollout.is_some() { "; the step and the weight may be out of date" } else { "" };
+        Self { message: format!("{why}{note}"), waits_for: None, conditions: AgentCondition::all_of(live), ..self }
     }
 
     /// Which edits of the agent are rolled out, also if a setting of its source says so.

@@ -208,7 +208,8 @@ impl AgentView {
     fn of_stopped(agent: &Object, objects: &[Arc<Object>], error: &UnreadableState) -> Self {
         let [stable, candidate] = own_deployments(agent, objects);
         let report = RolloutReport::new(RolloutState::default(), [None; 2], None, String::new());
-        let status = AgentStatus { message: error.to_string(), ..AgentStatus::new(agent, &report) };
+        let note = if candidate.is_some() { "; a candidate runs, and keeps its traffic" } else { "" };
+        let status = AgentStatus { message: format!("{error}{note}"), ..AgentStatus::new(agent, &report) };
         let mut view = Self::of(status);
         view.add_deployments(stable.as_ref(), candidate.as_ref());
         view.health = AgentHealth::Degraded;
