@@ -40,7 +40,7 @@ impl ReleaseWait {
 
     /// Where the release stands, if the Deployment has the release `now`.
     pub fn result(&mut self, now: Option<&ReleaseId>, agent: Option<&Object>) -> ChangeResult {
-        self.progress(now, agent).or_stopped(&agent.map(AgentCondition::all_of).unwrap_or_default())
+        self.progress(now, agent).with_reconcile_failure(&agent.map(AgentCondition::all_of).unwrap_or_default())
     }
 
     fn progress(&mut self, now: Option<&ReleaseId>, agent: Option<&Object>) -> ChangeResult {

@@ -39,8 +39,8 @@ impl ChangeResult {
         self.is_failure() || matches!(self, Self::Pending(_))
     }
 
-    /// If Serin cannot reconcile the agent with these `conditions`, a wait names that cause.
-    pub fn or_stopped(self, conditions: &[AgentCondition]) -> Self {
+    /// Gives a pending result the error from the agent's `conditions`, if its reconciles fail.
+    pub fn with_reconcile_failure(self, conditions: &[AgentCondition]) -> Self {
         let failure = conditions.iter().find(|condition| known(&condition.reason) == Some(Reason::ReconcileFailed));
         match (self, failure) {
             (Self::Pending(text), Some(failure)) if !text.contains(&failure.message) => {

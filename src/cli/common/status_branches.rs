@@ -73,8 +73,9 @@ impl UserClone {
         listed.unwrap_or_default().lines().filter_map(branch).collect()
     }
 
-    /// Fails if a newer Serin writes a fetched status branch. Its cluster must not seem to be gone.
-    pub(crate) fn check_format(&self, branch: &BranchName) -> Result<(), Failure> {
+    /// Fails if the cluster's or a source's record on a fetched status branch has a newer format.
+    /// The readers skip such records, so a wait would ignore that cluster.
+    pub(crate) fn check_record_formats(&self, branch: &BranchName) -> Result<(), Failure> {
         let reference = self.tracking(branch.as_str());
         let files = self.read(&["ls-tree", "--name-only", &reference, CLUSTER, SOURCES]).unwrap_or_default();
         let check = |file| check_format(branch, self.file_at(&reference, file).unwrap_or_default().as_bytes());

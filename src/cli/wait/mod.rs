@@ -251,7 +251,7 @@ fn await_clusters(
     let read = || {
         let mut clusters = clone.cluster_records(patterns);
         clusters.retain(|branch, _| own.is_none_or(|own| own == branch));
-        clusters.keys().try_for_each(|branch| clone.check_format(branch))?;
+        clusters.keys().try_for_each(|branch| clone.check_record_formats(branch))?;
         // The branch of a cluster that is gone would never change.
         let clusters = clusters.into_iter().filter(|(_, record)| own.is_some() || record.is_some());
         let clusters: Vec<_> = clusters

@@ -125,7 +125,7 @@ impl AwaitedSource {
                 (None, _) => Some(change.result(&later)),
             };
             let conditions = later.status.as_ref().map_or(&[][..], |status| &status.conditions);
-            self.changes[index].1 = found.unwrap_or(result).or_stopped(conditions);
+            self.changes[index].1 = found.unwrap_or(result).with_reconcile_failure(conditions);
         }
         for index in 0..self.syncs.len() {
             let sync = &self.syncs[index];

@@ -106,10 +106,10 @@ pub fn read_document<T: DeserializeOwned>(contents: &[u8]) -> Result<T, FormatEr
     typed(&migrated_document(contents)?)
 }
 
-/// Such a document in the current format.
+/// Parses a YAML document, and migrates it to the current format.
 ///
 /// # Errors
-/// If it is no YAML, or has a newer format.
+/// If it is invalid YAML, has no valid `version`, or has a newer format.
 pub fn migrated_document(contents: &[u8]) -> Result<Value, FormatError> {
     let invalid = |error: serde_saphyr::Error| FormatError::Invalid(one_line(&error.without_snippet().to_string()));
     let mut document: Value = serde_saphyr::from_slice(contents).map_err(invalid)?;

@@ -80,9 +80,11 @@ pub fn render_source(source: &SourceName, record: &SourceRecord) -> (TreePath, V
     (source_path(source), to_yaml(record).into_bytes())
 }
 
-/// A document of the status branch. Unlike with a generic function, no other crate compiles its
-/// large deserializer again.
+/// A YAML file of the status branch. Use this trait instead of the generic [`read_document`], which
+/// compiles a large deserializer again in each crate that calls it.
 pub trait StatusFile: Sized {
+    /// Reads the file, in the current format or an earlier one.
+    ///
     /// # Errors
     /// If the file is invalid, or has a newer format.
     fn read(contents: &[u8]) -> Result<Self, FormatError>;
