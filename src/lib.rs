@@ -147,6 +147,8 @@
 //! | Which commit has Flux or Argo CD deployed? | `api/deploy_tool/status.rs`, then `controller/reconcile/follow/tool.rs` |
 //! | What is that tool doing, and why does it not deploy? | `api/deploy_tool/activity.rs`, then `engine/follow/delivery` |
 //! | Which labels and annotations do Serin's objects take from the app? | `api/inherited.rs` |
+//! | Where are the answers of failed tests, and why not in git? | `report/transcripts.rs`, then `controller/reconcile/news` |
+//! | Which installation may change or prune an object? | `manifest/apply/installation.rs` |
 //! | Why does a release have its verdict? | `engine/status/verdict/mod.rs` |
 //! | How does a pipeline learn the verdict on its commit? | `cli/wait`, and `controller/reconcile/status/tools.rs` for files outside of `revertPaths` |
 //! | What differs between canaries and the mode in place? | `api/workload/mode.rs` and `mode_words.rs`, then `engine/rules/in_place.rs` and `engine/status/mode.rs` |

@@ -62,6 +62,9 @@ data:
     defaults:
       credentials:
         dir: /etc/serin/secrets/serin-git
+    kubernetes:
+      namespaces:
+      - '*'
     sources:
     - name: agents
       repo: https://git.example.com/team/agents.git
@@ -284,6 +287,20 @@ rules:
 ---
 # Source: serin/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: serin-statefulsets
+  labels:
+    app.kubernetes.io/name: serin
+    app.kubernetes.io/instance: serin
+rules:
+  # A StatefulSet that is tested in place, or that is released together with an agent.
+  - apiGroups: [apps]
+    resources: [statefulsets]
+    verbs: [get, list, watch]
+---
+# Source: serin/templates/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
   name: serin-agents
@@ -379,6 +396,23 @@ roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
   name: serin-secrets
+subjects:
+  - kind: ServiceAccount
+    name: serin
+    namespace: serin
+---
+# Source: serin/templates/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: serin-statefulsets
+  labels:
+    app.kubernetes.io/name: serin
+    app.kubernetes.io/instance: serin
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: serin-statefulsets
 subjects:
   - kind: ServiceAccount
     name: serin
@@ -390,7 +424,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: serin-lease
-  namespace: serin
+  namespace: "serin"
   labels:
     app.kubernetes.io/name: serin
     app.kubernetes.io/instance: serin
@@ -409,7 +443,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: serin-lease
-  namespace: serin
+  namespace: "serin"
   labels:
     app.kubernetes.io/name: serin
     app.kubernetes.io/instance: serin

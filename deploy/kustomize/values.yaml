@@ -1,8 +1,8 @@
-# The required settings, with examples, and the role for warnings.
+# The required settings, with examples. A kustomize base cannot know your namespaces, so its roles are cluster-wide.
 settings:
   clusterName: example
+  kubernetes: { namespaces: ["*"] }
   sources:
     - name: agents
       repo: https://git.example.com/team/agents.git
-rbac:
-  neighbours: true
+uninstallCheck: false

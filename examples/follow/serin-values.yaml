@@ -5,5 +5,6 @@ settings:
     - name: agents
       repo: https://git.example.com/team/config.git
       path: serin
+      namespaces: [shop]
       revertPaths: [apps]
       serviceAccounts: [FromFollowedDeployment]

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use uuid::Uuid;
 
 use crate::cli::common::connect::{CommandMirror, repository_failure};
 use crate::cli::common::daemons::SerinStates;
@@ -24,8 +25,8 @@ use serin_cluster::ClusterReader;
 use serin_cluster::api_server::{ApiServer, WatchedKind};
 use serin_controller::settings::{Environment, GivenSettings, setting_flags};
 use serin_controller::ui::page::RepositoryLinks;
-use serin_controller::ui::page_routes;
 use serin_controller::ui::read::{HistoryBranch, PageReader, SourcesReport};
+use serin_controller::ui::secret_page_routes;
 use serin_controller::web::Server;
 use serin_git::Repository;
 use serin_io::clock::SystemClock;
@@ -121,8 +122,10 @@ async fn serve(args: &UiArgs, given: &GivenSettings, environment: &Environment) 
         (branches, _mirror) = (vec![branch], mirror);
     }
     let reader = PageReader::new(place, cluster, branches, report, Arc::new(SystemClock));
-    print_result(&format!("Serving the agents at http://{}/. Press Ctrl-C to stop.\n", server.address()))?;
-    server.serve(page_routes(reader, None), std::future::pending()).await;
+    // Other users of this machine can connect to the port. All links of the page are relative.
+    let secret = format!("/{}/", Uuid::new_v4().simple());
+    print_result(&format!("Serving the agents at http://{}{secret}. Press Ctrl-C to stop.\n", server.address()))?;
+    server.serve(secret_page_routes(reader, &secret), std::future::pending()).await;
     Ok(())
 }
 

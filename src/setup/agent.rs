@@ -16,7 +16,7 @@ use serin_manifest::decision::edit::render_object;
 
 static PLACEHOLDER: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(
-        "NAMESPACE|NAME|WORKLOAD|SMOKE|EXTENT|CONDITION|PROTOCOL|TESTS|ANNOTATIONS\n|ROUTING\n|BACKGROUND\n|PURPOSE|REPEATS|STEPS",
+        "NAMESPACE|NAME|WORKLOAD|SMOKE|EXTENT|CONDITION|PROTOCOL|TESTS|ANNOTATIONS\n|ROUTING\n|BACKGROUND\n|PURPOSE|STEPS",
     )
     .expect("a valid pattern")
 });
@@ -51,6 +51,8 @@ pub(crate) enum RolloutPace {
     Canary {
         /// The weight of the pause. `None`: there is no pause.
         share: Option<Weight>,
+        /// Whether a candidate can run without traffic.
+        is_isolated: bool,
         /// Whether a load balancer targets the pods, or that is unknown.
         may_register_pods: bool,
     },
@@ -71,9 +73,14 @@ impl RolloutPace {
         let mut steps = Vec::new();
         match self {
             Self::InPlace => steps.push(format!("{analysis} # {IN_PLACE_STEP}")),
-            Self::Canary { share, .. } => {
-                steps.push("setWeight: 0".to_owned());
-                steps.push(format!("{analysis} # {CANARY_STEP}"));
+            Self::Canary { share, is_isolated, .. } => {
+                if is_isolated {
+                    steps.push("setWeight: 0".to_owned());
+                    steps.push(format!("{analysis} # {CANARY_STEP}"));
+                } else {
+                    steps.push("setWeight: 1 # the load balancer reaches each pod at once".to_owned());
+                    steps.push(analysis);
+                }
                 if let Some(weight) = share {
                     steps.push(format!("setWeight: {weight}"));
                     steps.push(quality_gate.pause().to_owned());
@@ -115,11 +122,6 @@ pub(crate) fn agent_files(
         "PURPOSE" => match pace {
             RolloutPace::Canary { .. } => CANARY_PURPOSE,
             RolloutPace::InPlace => IN_PLACE_PURPOSE,
-        }
-        .to_owned(),
-        "REPEATS" => match pace {
-            RolloutPace::Canary { .. } => "ask stable too, and repeat a case that either version misses",
-            RolloutPace::InPlace => "repeat a case that the app misses",
         }
         .to_owned(),
         "ROUTING\n" => match &ingress.traffic_routing {

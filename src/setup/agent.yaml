@@ -8,7 +8,6 @@ ANNOTATIONS
 spec:
   WORKLOAD
   rollout:
-    preset: safe
 ROUTING
 BACKGROUND
     steps:
@@ -28,7 +27,5 @@ spec:
       successCondition: "CONDITION" # a case that only the candidate keeps failing always rejects it
       provider:
         conversation:
-          compareResponses: true # fail a release whose responses lose something, such as a tool or sources
-          confirm: true # REPEATS
           PROTOCOL
           TESTS

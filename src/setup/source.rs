@@ -44,7 +44,8 @@ pub(crate) struct NewChart {
     pub(crate) skip_kinds: BTreeSet<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) set: Vec<String>,
-    pub(crate) enforce_schema: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) enforce_schema: Option<bool>,
 }
 
 impl NewSource {

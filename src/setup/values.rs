@@ -13,12 +13,12 @@ use serin_api::workload::FOLLOWED_ACCOUNTS;
 use serin_base::ids::TreePath;
 use serin_base::object::fields::slot;
 use serin_base::object::{Kind, items};
-use serin_controller::settings::parse_kind_rule;
+use serin_controller::settings::{parse_kind_rule, plain_http_server};
 use serin_git::checkout::MAIN_BRANCH;
 use serin_git::{RepoAddress, is_same_repository};
 use serin_manifest::decision::edit::{edit_document, read_documents};
 use serin_manifest::kind_name;
-use serin_manifest::rules::Rules;
+use serin_manifest::rules::{ALL_NAMESPACES, Rules};
 
 /// It is hidden, so that no source takes it for a manifest.
 pub(crate) const VALUES_FILE: &str = ".serin-values.yaml";
@@ -57,7 +57,6 @@ impl SerinValues {
         let Some(file) = file else {
             return Ok(Self(json!({
                 "image": {"repository": "registry.example.com/serin"},
-                "uninstallCheck": true,
                 "settings": {"clusterName": "prod", "sources": []},
             })));
         };
@@ -122,15 +121,7 @@ impl SerinValues {
         self.extend_list(source, "serviceAccounts", &needs.service_accounts);
         self.extend_list(source, "revertPaths", &needs.revert_paths);
 
-        // Without these two lists, all namespaces are watched and allowed.
-        if let Some(watched) = self.0.pointer_mut("/settings/kubernetes/namespaces")
-            && !watched.is_null()
-        {
-            add_items(watched, needs.namespaces.iter().map(|namespace| json!(namespace)));
-        }
-        if !self.list(source, "namespaces").is_null() {
-            self.extend_list(source, "namespaces", &needs.namespaces);
-        }
+        self.allow_namespaces(source, &needs.namespaces);
 
         let defaults = Rules::default();
         if self.list(source, "kinds").is_null() && !needs.kinds.iter().all(|kind| defaults.grants_kind(kind)) {
@@ -142,6 +133,37 @@ impl SerinValues {
             let names = Vec::from_iter(refused.map(kind_name));
             self.extend_list(source, "kinds", &names);
         }
+    }
+
+    fn allow_namespaces(&mut self, source: &ListedSource, namespaces: &BTreeSet<String>) {
+        let has_all = |list: &Value| items(list).any(|name| name == ALL_NAMESPACES);
+        let watched = self.0["settings"]["kubernetes"]["namespaces"].clone();
+        let mut needed = namespaces.clone();
+        // The list replaces what a source reaches without one.
+        if self.list(source, "namespaces").is_null() && self.list(source, "defaultNamespace").is_null() {
+            if watched.is_null() || has_all(&watched) {
+                needed.insert(Rules::default().default_namespace);
+            } else {
+                needed.extend(items(&watched).map(text_of));
+            }
+        }
+        if !has_all(self.list(source, "namespaces")) {
+            self.extend_list(source, "namespaces", &needed);
+        }
+        if !watched.is_null() && !has_all(&watched) {
+            add_items(&mut self.0["settings"]["kubernetes"]["namespaces"], namespaces.iter().map(|name| json!(name)));
+        }
+    }
+
+    /// Tells the user if Serin would refuse to send its token to the repository of a `source`.
+    pub(crate) fn plain_http_note(&self, source: &ListedSource) -> Option<String> {
+        let server = plain_http_server(self.list(source, "repo").as_str()?)?;
+        (*self.list(source, "allowPlainHttp") != true).then(|| {
+            format!(
+                "Serin does not send a token unencrypted to {server}; in {VALUES_FILE}, use an https or ssh URL as \
+                 `repo`, or add `allowPlainHttp: true` to the source"
+            )
+        })
     }
 
     /// Whether a release of a followed Deployment may name any ServiceAccount.
@@ -178,21 +200,11 @@ impl SerinValues {
         add_items(slot(&mut self.0, "/rbac/rules"), kinds.map(rule_for));
     }
 
-    /// Asks for the role that followed Deployments need, unless the values decide about it.
-    pub(crate) fn request_follow_role(&mut self) {
-        let setting = slot(&mut self.0, "/rbac/follow");
-        if setting.is_null() {
+    /// Turns the role for StatefulSets on, if the values have turned it off.
+    pub(crate) fn allow_stateful_sets(&mut self) {
+        if let Some(setting) = self.0.pointer_mut("/rbac/statefulSets") {
             *setting = true.into();
         }
-    }
-
-    /// Asks for the role that the warnings about related objects need.
-    pub(crate) fn request_neighbours_role(&mut self) {
-        *slot(&mut self.0, "/rbac/neighbours") = true.into();
-    }
-
-    pub(crate) fn request_stateful_sets_role(&mut self) {
-        *slot(&mut self.0, "/rbac/statefulSets") = true.into();
     }
 
     /// Takes away the permission to write workloads, which only agents in place can do without.

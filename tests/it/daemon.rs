@@ -26,6 +26,7 @@ use serin_git::{Access, NetworkLimits, RepoAddress, Repository, Revision};
 use serin_io::clock::{Clock, SystemClock};
 use serin_manifest::Namespaces;
 use serin_measure::SimulatedMetrics;
+use serin_report::transcripts::AnswersInGit;
 use serin_workload::WorkloadSettings;
 use tokio::sync::oneshot;
 
@@ -55,6 +56,8 @@ fn daemon(
     let source = Source::new(SourceOptions::unrestricted("main", ""), repository);
     let options = ControllerOptions {
         cluster_name: ClusterName::new("test"),
+        installation: None,
+        answers: AnswersInGit::default(),
         namespaces: Namespaces::Any,
         workload: Arc::new(WorkloadSettings::default()),
         freeze: None,

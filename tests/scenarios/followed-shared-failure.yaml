@@ -5,6 +5,7 @@ manifests: followed
 path: serin
 agent: shop/bot
 events:
+  - edit: {path: serin/smoke.yaml, from: "protocol: openai", to: "protocol: openai\n          confirm: false"}
   - answer: {text: In 5 days.}
   - deploy: app
   - wait: 1m

@@ -5,7 +5,7 @@ manifests: followed
 path: serin
 agent: shop/bot
 events:
-  - edit: {path: serin/smoke.yaml, from: "protocol: openai", to: "protocol: openai\n          confirm: true"}
+  - edit: {path: serin/agent.yaml, from: "follow: {", to: "follow: {checkRelease: false, "}
   - edit: {path: serin/smoke.yaml, from: "days}]}]", to: "days}]}]\n            - turns: [{message: Where is my order}]"}
   - answer: {text: In 5 days.}
   - deploy: app

@@ -14,6 +14,8 @@ const FIRST: &str = "[{setWeight: 0}, {analysis: {templateName: smoke}}, {setWei
 const TESTS: &str =
     "[{description: refund time, turns: [{message: money, assert: [{type: contains, value: 5 days}]}]}]";
 
+const TRANSCRIPTS: &str = "agent-serin-transcripts";
+
 const FROM_FILE: &str = "testsFrom: {configMap: '{{args.agent}}-tests', key: tests.yaml}";
 
 pub(super) fn template(fields: &str) -> String {
@@ -71,6 +73,24 @@ impl AgentTest {
         }
     }
 
+    pub(super) fn transcripts(&self) -> String {
+        self.live(Kind::CONFIG_MAP, TRANSCRIPTS).unwrap().at("/data").unwrap().to_string()
+    }
+
+    /// Searches the cluster, and each commit of both branches.
+    pub(super) fn assert_only_transcripts_have(&self, text: &str) {
+        let mut objects = self.cluster.all_objects();
+        objects.retain(|object| json!(object.fields()).to_string().contains(text));
+        assert_eq!(Vec::from_iter(objects.iter().map(|object| object.name())), [TRANSCRIPTS]);
+        for commit in [&self.branch, &BranchName::new(STATUS_BRANCH)].into_iter().flat_map(|it| self.repository.log(it))
+        {
+            assert!(!commit.message.contains(text), "{}", commit.message);
+            for (path, content) in self.repository.files(&commit.sha) {
+                assert!(!String::from_utf8_lossy(content.as_ref()).contains(text), "{path}");
+            }
+        }
+    }
+
     pub(super) fn last_history(&self) -> String {
         let tip = self.repository.tip(&BranchName::new(STATUS_BRANCH)).unwrap();
         let files = self.repository.files(&tip);
@@ -99,15 +119,14 @@ fn a_worse_candidate_is_rolled_back_before_the_service_selects_it_in_each_routin
             assert_eq!(test.live(Kind::DEPLOYMENT, "agent").unwrap().integer("/spec/replicas"), Some(2));
         });
         assert_eq!((most, was_deleted_with_pods, test.is_candidate_selected()), (1, false, true), "{routing}");
-        assert_eq!(*asked.lock(), [AgentSide::Candidate, AgentSide::Stable]);
-        let finding = "0 of 1 case passed; case \"refund time\" failed: contains \"5 days\" (stable passes)";
+        assert_eq!(asked.lock().len(), 2 * 7);
+        let finding = "case \"refund time\" is broken: contains \"5 days\" (passed 0 of 7, stable 7 of 7)";
         let message = test.repository.log(&test.branch).remove(0).message.replace("\n  ", " ");
         assert!(message.contains(finding) && !message.contains("right away"), "{message}");
         assert!(test.message().contains(finding), "{}", test.message());
-        let history = test.last_history();
-        assert!(history.contains("candidate: right away") && history.contains("stable: in 5 days"), "{history}");
-        assert!(history.contains("deliveredWeight: 0"), "{history}");
-        assert!(test.cluster.all_objects().iter().all(|it| !json!(it.fields()).to_string().contains("right away")));
+        assert!(test.last_history().contains("deliveredWeight: 0"), "{}", test.last_history());
+        assert!(test.transcripts().contains("in 5 days"), "{}", test.transcripts());
+        test.assert_only_transcripts_have("right away");
     }
 }
 
@@ -129,7 +148,7 @@ fn a_good_candidate_keeps_its_pod_and_routes_wait_until_proxies_know_it() {
             }
         });
         assert!(test.message().starts_with("step 4") && test.is_candidate_selected(), "{routing}: {}", test.message());
-        assert_eq!(*asked.lock(), [AgentSide::Candidate]);
+        assert_eq!(*asked.lock(), [AgentSide::Candidate, AgentSide::Stable]);
     }
 }
 
@@ -165,8 +184,8 @@ fn tests_count_as_git_has_them_and_their_change_starts_the_analysis_again() {
     });
     test.edit(&agent("2.0.0", FIRST));
     test.run_for(3600);
-    assert!(test.message().contains("(stable passes); to measure again, change"), "{}", test.message());
-    assert_eq!(asked.lock().len(), 2 * 2, "each run costs money");
+    assert!(test.message().contains("stable 7 of 7); to measure again, change"), "{}", test.message());
+    assert_eq!(asked.lock().len(), 2 * 7, "each run costs money");
 
     test.cluster.clear_faults();
     test.write("prod/tests.yaml", &config_map(easy));
@@ -203,7 +222,7 @@ fn the_provider_that_a_rollout_tries_is_not_its_judge() {
 
 #[test]
 fn a_required_case_fails_the_metric_whatever_the_share_is() {
-    let tests = format!("tests: [{}{}", "{turns: [{message: a}]}, ".repeat(300), &TESTS[1..]);
+    let tests = format!("confirm: false, tests: [{}{}", "{turns: [{message: a}]}, ".repeat(300), &TESTS[1..]);
     let rest = "    rollback: {mode: automatic}\n";
     for (required, verdict) in [(false, "count: 1"), (true, "count: 3, failureLimit: 2"), (true, "verdict: {}")] {
         let tests = tests.replace("description:", &format!("required: {required}, description:"));
@@ -212,7 +231,7 @@ fn a_required_case_fails_the_metric_whatever_the_share_is() {
         test.edit(&(agent("2.0.0", FIRST) + rest));
         test.run_for(60);
         let message = test.repository.log(&test.branch).remove(0).message.replace("\n  ", " ");
-        let reason = "smoke fails a required case: 0 of 1 case passed; case \"refund time\" failed";
+        let reason = "smoke fails a required case: 300 of 301 cases passed, 1 failed; case \"refund time\" failed";
         assert_eq!(message.replace('\n', " ").contains(reason), required, "{verdict}: {message}");
     }
 }
@@ -290,7 +309,7 @@ fn one_broken_case_rolls_back_whatever_the_share() {
         case \"1\" is broken: contains \"yes\" (passed 0 of 7, stable 7 of 7)";
     let message = test.repository.log(&test.branch).remove(0).message.replace("\n  ", " ");
     assert!(message.contains(finding) && message.matches("is broken").count() == 1, "{message}");
-    assert!(test.last_history().contains("candidate: never"));
+    assert!(test.transcripts().contains("never"));
 }
 
 #[test]

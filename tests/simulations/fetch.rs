@@ -103,3 +103,17 @@ fn an_old_answer_of_the_git_server_after_our_push_is_not_a_revert() {
     test.run_for(5);
     assert_eq!(test.promoted().1, "1.0.0");
 }
+
+#[test]
+fn a_signed_branch_cannot_be_reset_to_an_older_commit() {
+    let source = SourceOptions { requires_signatures: true, ..SourceOptions::unrestricted("main", "prod") };
+    let mut test = AgentTest::following(vec![source], STEPS);
+    let older = test.repository.tip(&test.branch).unwrap();
+    test.push_files(&[("prod/pack-4.0.0.yaml", pack("prod", "4.0.0"))]);
+    let objects = test.cluster.all_objects().len();
+    test.repository.person("A Person").force_push(&test.branch, &older);
+    test.fetch();
+    test.run_for(60);
+    assert!(test.fetch_error("main").contains("push a new signed commit"), "{}", test.fetch_error("main"));
+    assert_eq!(test.cluster.all_objects().len(), objects);
+}

@@ -563,3 +563,20 @@ fn a_parent_need_not_report_the_generation() {
     test.run_for(900);
     assert_eq!(test.promoted().0, 1);
 }
+
+#[test]
+fn serins_route_disables_the_default_timeout_only_at_gateways_that_have_one() {
+    for (controller, timeout) in
+        [("gateway.envoyproxy.io/gatewayclass-controller", json!("0s")), ("istio.io/gateway-controller", Value::Null)]
+    {
+        let mut test = started(OWN, |_| {});
+        test.cluster.set_gateway_running(false);
+        let live = test.live(Kind::HTTP_ROUTE, "agent-rollout").unwrap();
+        let mut parents = live.at("/status/parents").unwrap().clone();
+        parents[0]["controllerName"] = controller.into();
+        let patch = MergePatch::of(&live, Part::Status, json!({"status": {"parents": parents}})).unwrap();
+        test.cluster.patch(&patch).now_or_never().unwrap().unwrap();
+        test.run_for(5);
+        assert_eq!(test.route_spec("agent-rollout")["rules"][0]["timeouts"]["request"], timeout, "{controller}");
+    }
+}

@@ -244,7 +244,9 @@ fn a_hotfix_skips_all_steps_but_its_tests_and_only_git_can_ask_for_that() {
         test.annotate_live("promote-after-tests", id.as_str());
         test.run_for(100);
         assert!(test.message().starts_with("step 4"), "{}", test.message());
-        test.metrics.set_answers(Arc::new(move |_, _| answer.to_owned()));
+        test.metrics.set_answers(Arc::new(move |side, _| {
+            if side == serin_workload::AgentSide::Stable { "hello" } else { answer }.to_owned()
+        }));
         let strict = test
             .in_git("prod/smoke.yaml")
             .replace("message: hi", "message: hi, assert: [{type: contains, value: hello}]");
@@ -306,4 +308,25 @@ fn an_agent_is_not_healthy_before_its_conditions_show_the_end_of_a_rollout() {
     let mut status: AgentStatus = read_document(test.published("prod/agent/status.yaml").as_bytes()).unwrap();
     status.rollout = None;
     assert_eq!(status.health(), AgentHealth::Progressing);
+}
+
+#[test]
+fn a_hotfix_rolls_out_beside_the_version_to_which_a_person_has_returned_a_suspended_agent() {
+    let mut test = running(PAUSES);
+    let of_first = test.live(Kind::DEPLOYMENT, "agent").unwrap();
+    test.push_files(&[(DEPLOYMENT, deployment("bot:2"))]);
+    test.run_for(300);
+    assert_eq!(test.both(), ["4 bot:2 brief", "none"]);
+    test.annotate_live("suspend", "true");
+    // As `kubectl rollout undo` does.
+    let undo = |live: &mut Object| {
+        live.set(&["spec", "template"], of_first.spec()["template"].clone());
+        live.set(&["metadata", "annotations"], of_first.at("/metadata/annotations").unwrap().clone());
+    };
+    test.cluster.edit("kubectl", &ObjectKey::new(Kind::DEPLOYMENT, "prod", "agent"), undo).unwrap();
+    test.run_for(30);
+    test.push_files(&[(DEPLOYMENT, deployment("bot:3"))]);
+    test.annotate_live("suspend", Value::Null);
+    test.run_for(50);
+    assert_eq!(test.both(), ["2 bot:1 brief", "2 bot:3 brief"], "{}", test.message());
 }

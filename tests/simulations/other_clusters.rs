@@ -47,3 +47,24 @@ fn each_cluster_tells_the_others_once_a_day_about_which_manifests_it_decides() {
     test.run_for(24 * 3600);
     assert_eq!((record(&test).active_on.to_string().as_str(), commits(&test)), ("2026-01-02", before + 1));
 }
+
+#[test]
+fn a_second_installation_with_the_same_cluster_name_leaves_the_status_branch_to_the_first() {
+    let mut test = AgentTest::alone(STEPS);
+    let branch = BranchName::new(STATUS_BRANCH);
+    let start_in = |test: &mut AgentTest, namespace: &str| {
+        let lease = ObjectKey::new(Kind::LEASE, namespace, "serin");
+        test.cluster.create("serin", &Object::bare(&lease)).unwrap();
+        test.options.installation = Some(serin_manifest::apply::Installation { lease });
+        test.restart();
+        test.run_for(600);
+        test.repository.tip(&branch)
+    };
+    let of_first = start_in(&mut test, "team-a");
+    assert_eq!(start_in(&mut test, "team-b"), of_first);
+
+    let without_record = [(TreePath::new("cluster.yaml"), None)].into();
+    test.repository.person("A Person").commit(&branch, without_record, "hand over");
+    test.run_for(900);
+    assert!(test.published("cluster.yaml").contains("identity"));
+}

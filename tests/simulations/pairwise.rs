@@ -5,6 +5,7 @@ use super::*;
 use serin_base::commit::RequestText;
 use serin_git::host::simulated::SimulatedHost;
 use serin_git::host::{RequestPolicy, RequestUse};
+use serin_report::transcripts::AnswersInGit;
 use serin_workload::AgentSide;
 
 const STEPS: &str = "[{setWeight: 0}, {analysis: {templateName: smoke}}, {setWeight: 100}]\n    preset: safe";
@@ -26,10 +27,22 @@ fn rolled_out_with(
     edit: impl Fn(&str) -> String,
     says: impl Fn(usize) -> &'static str + Send + Sync + 'static,
 ) -> (AgentTest, Arc<SimulatedHost>, usize) {
-    let (mut test, branch, asked) = (AgentTest::alone(steps), BranchName::new("try"), Arc::<AtomicUsize>::default());
+    merged(AgentTest::alone(steps), steps, cases, edit, says)
+}
+
+fn merged(
+    mut test: AgentTest,
+    steps: &str,
+    cases: usize,
+    edit: impl Fn(&str) -> String,
+    says: impl Fn(usize) -> &'static str + Send + Sync + 'static,
+) -> (AgentTest, Arc<SimulatedHost>, usize) {
+    let (branch, asked) = (BranchName::new("try"), Arc::<AtomicUsize>::default());
     let host = test.use_host(RequestPolicy { when: RequestUse::WhenRefused, merge: None });
     let tests = Value::from_iter((0..cases).map(|number| json!({"turns": [{"message": format!("q{number}")}]})));
-    let fields = format!("tests: {tests}, judge: {{providerRef: {{name: judge}}}}, pairwise: {{purpose: Shoes}}");
+    let fields = format!(
+        "confirm: false, tests: {tests}, judge: {{providerRef: {{name: judge}}}}, pairwise: {{purpose: Shoes}}"
+    );
     test.write("prod/smoke.yaml", &edit(&template(&fields).replace("0.9", "0")));
     test.write("prod/judge.yaml", JUDGE);
     let count = Arc::clone(&asked);
@@ -55,14 +68,25 @@ fn last_message(test: &AgentTest) -> String {
 }
 
 #[test]
-fn the_commit_and_the_comment_quote_the_worst_three_as_text_and_the_cluster_has_no_answer() {
+fn git_and_its_host_get_the_names_of_the_losses_and_no_answer() {
     let (test, host, _) = rolled_out(STEPS, "");
+    let comment = host.requests()[0].comments[0].clone();
+    assert!(last_message(&test).contains("Lost \"q0\"") && comment.contains("q0"), "{comment}");
+    assert!(!comment.contains("skip ci"), "{comment}");
+    test.assert_only_transcripts_have("@team");
+}
+
+#[test]
+fn with_quote_answers_the_commit_and_the_comment_quote_the_worst_three_as_text() {
+    let mut quoting = AgentTest::alone(STEPS);
+    quoting.options.answers = AnswersInGit::Quoted;
+    let (test, host, _) = merged(quoting, STEPS, 8, str::to_owned, |_| "");
     let (message, comment) = (last_message(&test), host.requests()[0].comments[0].clone());
     assert!(message.contains("smoke is worse than stable: lost 8, won 0 and tied 0 of 8 cases"), "{message}");
     assert_eq!(message.replace('\u{200b}', "").matches(OF_STABLE).count(), 3, "{message}");
     assert!(["@team", "[skip ci]", "#1"].iter().all(|it| !message.contains(it)), "{message}");
     assert_eq!(comment.matches("| ` Hi @team \u{2223} [skip ci] fixes #1 q").count(), 3, "{comment}");
-    assert!(test.cluster.all_objects().iter().all(|it| !json!(it.fields()).to_string().contains("skip ci")));
+    assert!(test.last_history().contains(&format!("{OF_STABLE} q0")), "{}", test.last_history());
 }
 
 #[test]
@@ -104,7 +128,7 @@ fn the_history_names_the_losses() {
     let taken = &metrics.iter().find(|metric| metric["name"] == "smoke (pairwise)").unwrap()["last"][0];
     assert_eq!(taken["pairwise"]["losses"], 8);
     assert_eq!(taken["pairwise"]["cases"][0]["outcome"], "loss");
-    assert_eq!(taken["pairwise"]["cases"][0]["answers"]["stable"], format!("{OF_STABLE} q0"));
+    assert_eq!(taken["pairwise"]["cases"][0]["name"], "q0");
 }
 
 #[test]
@@ -113,7 +137,7 @@ fn the_cluster_names_the_losses_without_their_answers() {
     let (test, ..) = rolled_out(&format!("{steps}\n    backgroundAnalysis: [{{templateName: smoke}}]"), "");
     let cluster = Value::from_iter(test.cluster.all_objects().iter().map(|object| json!(object.fields()))).to_string();
     assert!(cluster.contains(r#""outcome":"loss""#), "{cluster}");
-    assert!(!cluster.contains("skip ci"), "{cluster}");
+    test.assert_only_transcripts_have("@team");
 }
 
 #[test]

@@ -28,7 +28,7 @@ impl AgentTest {
 }
 
 #[test]
-fn the_objects_of_a_directory_are_pruned_with_its_last_file() {
+fn an_emptied_directory_is_pruned_only_after_a_confirmation_however_small_it_is() {
     for is_restarted in [false, true] {
         let mut test = AgentTest::alone(STEPS);
         test.run_for(20);
@@ -39,6 +39,8 @@ fn the_objects_of_a_directory_are_pruned_with_its_last_file() {
         }
         test.fetch();
         test.run_for(60);
+        assert!(test.live_agent().is_some() && test.packs() == 3);
+        test.delete_all("delete all\n\nConfirm-Prune: 4\n");
         assert!(test.live_agent().is_none());
         assert_eq!(test.packs(), 0);
     }
@@ -130,4 +132,23 @@ fn an_agent_stays_if_its_manifest_has_a_kind_that_the_cluster_does_not_serve() {
     test.fetch();
     test.run_for(60);
     assert!(test.live_agent().is_none());
+}
+
+fn start_as(test: &mut AgentTest, namespace: &str) {
+    let lease = ObjectKey::new(Kind::LEASE, namespace, "serin");
+    test.options.installation = Some(serin_manifest::apply::Installation { lease });
+    test.restart();
+    test.run_for(60);
+}
+
+#[test]
+fn an_installation_prunes_nothing_of_another_one_with_the_same_source_name() {
+    let mut test = AgentTest::alone(STEPS);
+    start_as(&mut test, "team-a");
+    test.remove(&[AGENT, "prod/pack-3.0.0.yaml"]);
+    start_as(&mut test, "team-b");
+    assert!(test.live_agent().is_some() && test.packs() == 3);
+
+    start_as(&mut test, "team-a");
+    assert!(test.live_agent().is_none() && test.packs() == 2);
 }

@@ -159,3 +159,16 @@ fn an_agent_without_source_annotations_is_not_resumed_by_an_annotation_in_the_cl
     assert_eq!(active(&test), before);
     assert!(test.live_agent().unwrap().label("serin.dev/source").is_some());
 }
+
+#[test]
+fn an_agent_outside_of_the_namespaces_of_its_source_keeps_its_pods_and_names_the_value_to_add() {
+    let mut test = AgentTest::alone(STEPS);
+    test.run_for(20);
+    let pods = test.available("agent");
+    test.sources[0].rules.namespaces = serin_manifest::Namespaces::Only(vec!["default".to_owned()]);
+    test.restart();
+    test.run_for(600);
+    assert!(pods > 0 && test.available("agent") == pods);
+    let (_, message) = test.health();
+    assert!(message.contains("add it to the source's `namespaces`"), "{message}");
+}

@@ -123,6 +123,8 @@ pub enum Reason {
     OriginalHasPods,
     OtherAutoscaler,
     NotRolledOut,
+    /// No metric can fail a release.
+    NoAnalysis,
     RejectedVersion,
     FirstVersionFailed,
     RevertWithoutEffect,
@@ -212,6 +214,8 @@ impl AgentHealth {
             (Some(ConditionType::Reconciling | ConditionType::Stalled | ConditionType::Released), _) => Self::Healthy,
             // The agent runs, and the user may already have created the missing objects.
             (Some(ConditionType::Supported), _) => Self::Healthy,
+            // The team has chosen steps without an analysis, and they work.
+            (Some(ConditionType::Guarded), Some(Reason::NoAnalysis)) => Self::Healthy,
             // Requests succeed and rollouts go on, with approximate weights.
             (Some(ConditionType::TrafficRouting), Some(Reason::NotEnforced)) => Self::Healthy,
             // The version in git is not promoted. `RolloutActive` says whether that needs a

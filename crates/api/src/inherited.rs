@@ -41,9 +41,8 @@ const ACTING_DOMAINS: [&str; 17] = [
 ];
 
 /// With these, Argo CD counts stable as a part of the app, and deletes it only together with the
-/// original. It never prunes an object whose tracking id names another one.
-const SHOWN_BY: [&str; 5] = [
-    TRACKING_ID,
+/// original.
+const SHOWN_BY: [&str; 4] = [
     "argocd.argoproj.io/installation-id",
     "argocd.argoproj.io/sync-wave",
     "argocd.argoproj.io/ignore-healthcheck",
@@ -118,10 +117,15 @@ pub fn show_in_argo_cd(stable: &mut Object, original: &Object) {
             stable.set(&["metadata", "annotations", key], value);
         }
     }
+    // `allowEmpty: false` stops a sync only if each object requires pruning, and an object whose ID
+    // names another one never does. `prune_protection` keeps stable from being pruned.
+    if let Some((application, _)) = original.annotation(TRACKING_ID).and_then(|id| id.split_once(':')) {
+        let id = format!("{application}:apps/Deployment:{}/{}", stable.namespace(), stable.name());
+        stable.set(&["metadata", "annotations", TRACKING_ID], id);
+    }
     if let Some(option) = items(original.annotation(SYNC_OPTIONS)).find(|option| option.starts_with("Delete=")) {
         stable.set(&["metadata", "annotations", SYNC_OPTIONS], format!("{NO_PRUNING},{option}"));
     }
-    // With tracking by label, only `prune_protection` keeps stable from being pruned.
     if original.annotation(TRACKING_ID).is_none()
         && let Some(key) = [ARGO_LABEL, AGENT_LABEL].into_iter().find(|key| original.label(key).is_some())
     {

@@ -40,6 +40,11 @@ pub const SOURCES_LABEL: (&str, &str) = ("serin.dev/contains", "sources");
 /// Annotation on objects from git: their source, kind, namespace and name. A copy under another
 /// name has the wrong value, so it is not pruned.
 pub const TRACKING_ANNOTATION: &str = "serin.dev/tracking";
+/// Annotation on objects that Serin applies: the namespace and the name of its Lease. The sources
+/// of two installations can have the same name.
+pub const INSTALLATION_ANNOTATION: &str = "serin.dev/installation";
+/// The end of the name of the ConfigMap with the transcripts of an agent.
+pub const TRANSCRIPTS_SUFFIX: &str = "-serin-transcripts";
 /// Annotation on objects that Serin applies: a hash of what was applied.
 pub const APPLIED_ANNOTATION: &str = "serin.dev/applied";
 /// Annotation on AgentRuntimes: how long candidate pods may take to become available, a Go

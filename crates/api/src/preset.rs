@@ -54,6 +54,8 @@ pub struct Safeguards {
     pub avoids_subsets: bool,
     /// Whether Serin's DestinationRule repeats the `trafficPolicy` of the rule that it hides.
     pub keeps_traffic_policy: bool,
+    /// Whether an Istio sidecar outlives the streams of a generated pod without a `drainTimeout`.
+    pub drains_sidecar: bool,
 }
 
 impl Preset {
@@ -69,18 +71,25 @@ impl Preset {
     }
 
     /// The preset that a spec names.
-    pub fn in_spec(spec: &Value) -> Option<Self> {
+    pub fn named_in(spec: &Value) -> Option<Self> {
         Self::parse(spec["rollout"]["preset"].as_str()?)
+    }
+
+    /// The preset of a spec, whatever its source says. The seeds have no `workloadRef`, so such an
+    /// agent has no other behaviour to keep.
+    fn in_spec(spec: &Value) -> Option<Self> {
+        Self::named_in(spec).or(non_null(spec, "/workloadRef").map(|_| Self::Safe))
     }
 
     pub fn of(agent: &Object) -> Self {
         Self::in_spec(agent.spec()).unwrap_or_default()
     }
 
-    /// Gives an agent this preset, unless it names one.
+    /// Gives an agent this preset, unless it has one.
     pub fn set_default(self, agent: &mut Object) {
-        if self != Self::None && agent.is_of(&Kind::AGENT_RUNTIME) && Self::in_spec(agent.spec()).is_none() {
-            agent.set(&["spec", "rollout", "preset"], self.as_str());
+        let preset = Self::in_spec(agent.spec()).unwrap_or(self);
+        if preset != Self::None && agent.is_of(&Kind::AGENT_RUNTIME) && Self::named_in(agent.spec()).is_none() {
+            agent.set(&["spec", "rollout", "preset"], preset.as_str());
         }
     }
 
@@ -98,6 +107,7 @@ impl Preset {
                 outlasts_stable: true,
                 avoids_subsets: true,
                 keeps_traffic_policy: true,
+                drains_sidecar: true,
             },
         }
     }
@@ -110,10 +120,10 @@ impl Preset {
 
 /// `rollout` of a spec, with the fields of its preset. `None`: the agent has no rollouts.
 pub fn rollout_of(spec: &Value) -> Option<Cow<'_, Value>> {
-    let written = non_null(spec, "/rollout")?;
+    let written = &spec["rollout"];
     match Preset::in_spec(spec) {
         Some(Preset::None) if written.as_object().is_some_and(|fields| fields.len() == 1) => None,
-        Some(Preset::None) | None => Some(Cow::Borrowed(written)),
+        Some(Preset::None) | None => non_null(spec, "/rollout").map(Cow::Borrowed),
         Some(Preset::Safe) => {
             let mut rollout = written.clone();
             let defaults = [("trafficRouting", json!({})), ("rollback", json!({})), ("steps", default_steps(spec))];
@@ -148,7 +158,7 @@ pub fn default_steps(spec: &Value) -> Value {
 
 /// Undoes [`Preset::set_default`].
 pub fn unset(agent: &mut Object) {
-    if Preset::in_spec(agent.spec()).is_some() {
+    if Preset::named_in(agent.spec()).is_some() {
         let has_more = agent.spec()["rollout"].as_object().is_some_and(|fields| fields.len() > 1);
         agent.merge(&json!({"spec": {"rollout": has_more.then(|| json!({"preset": null}))}}));
     }

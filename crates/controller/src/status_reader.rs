@@ -4,12 +4,15 @@
 
 use std::slice::from_ref;
 
+use serin_base::ids::AgentKey;
 use serin_base::ids::{BlobId, CommitSha, SourceName, TreePath};
+use serin_cluster::ClusterReader;
 use serin_engine::stored::FormatError;
 use serin_git::{Repository, RepositoryError, Snapshot};
 use serin_report::ClusterRecord;
 use serin_report::applied::SourceRecord;
 use serin_report::status_branch::{CLUSTER, DEFAULT_PREFIX, SOURCES, StatusFile};
+use serin_report::transcripts::AgentTranscripts;
 
 /// Serin writes no larger files, but anybody with access to the branch can. They are not read.
 pub const MAX_FILE_BYTES: u64 = 4 << 20;
@@ -81,4 +84,11 @@ pub async fn read_sources(
 /// `contents` are `None` if the file is too large.
 fn parse_file<T: StatusFile>(contents: Option<&[u8]>) -> StatusDocument<T> {
     T::read(contents.ok_or_else(|| FormatError::Invalid("file too large".to_owned()))?)
+}
+
+/// The transcripts of an agent. The error is for people.
+pub async fn read_transcripts(cluster: &dyn ClusterReader, agent: &AgentKey) -> Result<AgentTranscripts, String> {
+    let failure = |why: String| format!("cannot read the answers of failed cases: {why}");
+    let config_map = cluster.get(&AgentTranscripts::key(agent)).await.map_err(|error| failure(error.to_string()))?;
+    AgentTranscripts::read(config_map.as_deref()).map_err(|error| failure(error.to_string()))
 }

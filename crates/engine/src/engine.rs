@@ -162,7 +162,9 @@ fn suspended(world: &World, now: Timestamp) -> Evaluation {
         agent.state.rollout().and_then(|id| emergency_abort(&world.agent, id)).map(|it| format!(", and then {it}"));
     let message =
         format!("{} until `serin unsuspend {}`{}", suspension(&world.agent), agent.key, abort.unwrap_or_default());
-    let (next, mut plan) = (Transition::to(agent.state.clone(), Some(WaitReason::Suspended(message))), Plan::default());
+    let mut next = Transition::to(agent.state.clone(), Some(WaitReason::Suspended(message)));
+    crate::rules::on_edit::keep_manual_rollback(&agent, &mut next.state);
+    let mut plan = Plan::default();
     let report = report::report(&agent, &next, None, None);
     plan_record(&agent, &next, WaitsFor::is_in_summary(world).then(|| json!(report.waits_for)), &mut plan);
     let afterwards = evaluate(&without_suspension(world), now).plan;

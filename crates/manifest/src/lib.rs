@@ -54,7 +54,7 @@ pub use load::limits::SourceUsage;
 pub use load::list::objects_in;
 pub use load::object_rules::{is_config_map_key, propose_all_kinds};
 pub use recipe::BuildTool;
-pub use recipe::{ChartSettings, Recipe};
+pub use recipe::{ChartSettings, PLACEHOLDER, Recipe};
 pub use rules::{DEFAULT_MAX_FILE_BYTES, KindRule, Namespaces};
 pub use rules::{SkipRule, kind_name};
 pub use syntax::diagnostic::{CheckRule, Diagnostic, DiagnosticSeverity};

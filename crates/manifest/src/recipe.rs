@@ -58,12 +58,29 @@ pub struct ChartSettings {
     /// The arguments of `helm --set`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub set: Vec<String>,
+    /// In a record on the status branch, the keys of `set` whose values are left out.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub withheld_keys: Vec<String>,
     /// Whether a violation of `values.schema.json` refuses the commit.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub enforce_schema: bool,
 }
 
+/// The value that `serin init` writes to `set` in place of a real one.
+pub const PLACEHOLDER: &str = "placeholder";
+
 impl ChartSettings {
+    /// The settings for git, which gets no value of `set`.
+    pub fn without_values(mut self) -> Self {
+        for assignment in std::mem::take(&mut self.set) {
+            match assignment.split_once('=') {
+                Some((key, value)) if value != PLACEHOLDER => self.withheld_keys.push(key.to_owned()),
+                Some(_) | None => self.set.push(assignment),
+            }
+        }
+        self
+    }
+
     /// The keys of the settings with their values, as flags would give them.
     pub fn as_given(&self) -> [(&'static str, Option<String>); 8] {
         let list = |items: &[String]| Some(items.join(",")).filter(|text| !text.is_empty());
@@ -75,7 +92,7 @@ impl ChartSettings {
             ("sources[].helm.apiVersions", list(&self.api_versions)),
             ("sources[].helm.skipKinds", list(&self.skip_kinds)),
             ("sources[].helm.set", list(&self.set)),
-            ("sources[].helm.enforceSchema", self.enforce_schema.then(|| "true".to_owned())),
+            ("sources[].helm.enforceSchema", (!self.enforce_schema).then(|| "false".to_owned())),
         ]
     }
 }

@@ -196,6 +196,9 @@ fn generator_of(name: &str) -> &str {
     if name[rest.len()..].chars().all(|c| "-2456789bcdfghkmt".contains(c)) { rest } else { name }
 }
 
+/// In a list of namespaces, this stands for all of them.
+pub const ALL_NAMESPACES: &str = "*";
+
 /// A set of namespaces.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Namespaces {
@@ -206,6 +209,28 @@ pub enum Namespaces {
 }
 
 impl Namespaces {
+    /// The set of these names, without duplicates. `None`: there are none.
+    pub fn named<'a>(names: impl IntoIterator<Item = &'a str>) -> Option<Self> {
+        let mut unique: Vec<String> = Vec::new();
+        for name in names {
+            if name == ALL_NAMESPACES {
+                return Some(Self::Any);
+            }
+            if !unique.iter().any(|known| known == name) {
+                unique.push(name.to_owned());
+            }
+        }
+        (!unique.is_empty()).then_some(Self::Only(unique))
+    }
+
+    /// The set as the settings write it.
+    pub fn names(&self) -> Vec<&str> {
+        match self {
+            Self::Any => vec![ALL_NAMESPACES],
+            Self::Only(names) => names.iter().map(String::as_str).collect(),
+        }
+    }
+
     /// Whether `namespace` is in the set.
     pub fn permit(&self, namespace: &str) -> bool {
         match self {

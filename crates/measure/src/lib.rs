@@ -53,7 +53,7 @@ pub use access::MeasurementAccess;
 pub use addresses::MetadataServices;
 pub use arena_eval::SessionApiError;
 pub use connections::open_connections;
-pub use conversation::{FailedAnswers, FinishedConversations};
+pub use conversation::FinishedConversations;
 pub use credentials::Credentials;
 pub use places::Places;
 pub use simulated::SimulatedMetrics;
@@ -98,7 +98,6 @@ impl From<MeasuredValue> for Observation {
 pub struct HttpMetricSource {
     pub(crate) client: Arc<HttpClient>,
     explanations: Explanations,
-    answers: FailedAnswers,
     /// The free places for test conversations, by namespace.
     conversations: Places,
     /// `None`: requests go to the addresses of pods.
@@ -122,17 +121,10 @@ impl HttpMetricSource {
         Self {
             client: Arc::new(HttpClient::new(metadata_services)),
             explanations: Explanations::default(),
-            answers: FailedAnswers::default(),
             conversations: Places::new(conversation::MAX_OF_NAMESPACE),
             forwarder: None,
             oauth_tokens: Arc::default(),
         }
-    }
-
-    /// The same source, with or without the answers to failed test cases.
-    #[must_use]
-    pub fn with_answers(self, answers: FailedAnswers) -> Self {
-        Self { answers, ..self }
     }
 
     /// The same source, with or without the explanations of failed evaluations.

@@ -10,7 +10,7 @@ use super::no_value::NoValue;
 use crate::access::credentials;
 use crate::conversation::{CaseScript, ConversationParties, ErrorBursts, RequestCounts, Respondent, stable_check};
 use crate::source::{MeasurementAttempt, MetricSource, into_attempt};
-use crate::{FailedAnswers, MeasurementAccess, Observation, Places};
+use crate::{MeasurementAccess, Observation, Places};
 use serin_api::analysis::MetricQuery;
 use serin_api::analysis::conversation::{Answer, TestTurn, TokenCounts};
 use serin_api::analysis::verdict::Samples;
@@ -100,7 +100,7 @@ impl SimulatedMetrics {
                 // A script has no outages, and its conversations take no time.
                 let bursts = ErrorBursts::Counted;
                 let parties = ConversationParties { candidate: &candidate, stable: &stable, judge: None, bursts };
-                let limits = (&Places::new(1), FailedAnswers::Quoted);
+                let limits = &Places::new(1);
                 return parties.converse(&request.target, cases, access.finished(), limits).await;
             }
             // The values of the script are those of candidates.

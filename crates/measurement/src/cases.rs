@@ -41,7 +41,7 @@ pub struct FailedCase {
     pub assertion: String,
     /// What stable did with the same case.
     pub stable: StableResult,
-    /// The quoted answers. Only the history stores them, and a setting can turn that off.
+    /// The quoted answers. The state never has them, and git only with `quoteAnswers`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub answers: Option<QuotedAnswers>,
 }
@@ -90,7 +90,6 @@ impl TestedCases {
         MetricValue::new(f64::from(self.passed) / f64::from(self.total))
     }
 
-    /// Removes the answers of the agents, because more people can read the cluster than git.
     pub(crate) fn without_answers(mut self) -> Self {
         self.failed.iter_mut().for_each(|case| case.answers = None);
         self

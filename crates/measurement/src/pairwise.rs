@@ -36,7 +36,7 @@ pub struct PairwiseResult {
 pub struct ComparedCase {
     pub name: String,
     pub outcome: PairOutcome,
-    /// Only the history stores them, and a setting can turn that off.
+    /// The state never has them, and git only with `quoteAnswers`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub answers: Option<QuotedAnswers>,
 }

@@ -84,15 +84,24 @@ impl TakenMeasurement {
         self.cases.as_ref()?.confirmation.as_deref()
     }
 
-    /// The part that the cluster stores. Only the history has warnings and answers.
+    /// The part that the state stores.
     pub fn for_cluster(&self) -> Self {
+        Self { warnings: Vec::new(), ..self.without_answers() }
+    }
+
+    /// The outcome and the numbers, without any message, answer or reason of a judge.
+    pub fn without_answers(&self) -> Self {
         Self {
-            warnings: Vec::new(),
+            warnings: self.warnings.clone(),
             transcripts: Vec::new(),
             cases: self.cases.clone().map(TestedCases::without_answers),
             pairwise: self.pairwise.clone().map(PairwiseResult::without_answers),
             ..*self
         }
+    }
+
+    pub fn has_answers(&self) -> bool {
+        *self != self.without_answers()
     }
 }
 

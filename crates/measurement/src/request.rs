@@ -20,7 +20,7 @@ use serin_api::analysis::verdict::Samples;
 use serin_api::analysis::verdict::comparison::PairCounts;
 use serin_api::analysis::verdict::comparison::STABLE_SUFFIX;
 use serin_api::waiver::WaivedTests;
-use serin_api::{ConversationQuery, SuccessCondition, VerdictRule};
+use serin_api::{ConversationQuery, VerdictRule};
 use serin_base::ids::{AgentKey, MetricValue, RolloutId};
 use serin_base::object::{Object, ObjectKey};
 use serin_workload::AgentSide;
@@ -120,17 +120,15 @@ pub struct ConversationRequest {
     pub judge: Option<Arc<Object>>,
     /// With `pairwise.includePrompt`, the prompt that stable runs, if Serin finds it.
     pub stable_prompt: Option<String>,
-    /// What the share of passing cases has to meet. `None`: no case runs.
-    pub condition: Option<SuccessCondition>,
     /// What a person has accepted. The assertions of a required case still apply.
     pub waived: WaivedTests,
     /// In place, what the last good release has responded.
     pub remembered: Option<RememberedResponses>,
     /// For a version that runs alone, the IDs of the cases that the last good release has failed.
     pub known_failures: Option<BTreeSet<String>>,
-    /// How many cases to draw at random. `None`: each case runs once.
+    /// For scripted values, how many samples one measurement stands for.
     pub draws: Option<u32>,
-    /// With `confirm`, one measurement ignores `draws`, and draws cases until this rule decides.
+    /// One measurement draws cases until this rule decides.
     pub verdict: Option<VerdictRule>,
     /// A pod that was created before this time has had the progress deadline to accept connections.
     /// `None`: the measurement has not waited that long.

@@ -39,6 +39,8 @@ pub struct SourceRecord {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kinds: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub namespaces: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service_accounts: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub skip: Option<String>,

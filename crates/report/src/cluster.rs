@@ -1,5 +1,7 @@
 //! What a cluster tells the others that share its repository.
 
+use std::collections::BTreeSet;
+
 use jiff::civil::Date;
 use jiff::{Timestamp, ToSpan, tz::TimeZone};
 use serde::{Deserialize, Serialize};
@@ -20,6 +22,9 @@ pub struct ClusterRecord {
     pub cluster: ClusterName,
     /// The last day on which Serin ran there, in UTC.
     pub active_on: Date,
+    /// Tells two installations with the same name apart: digests of the UIDs of a few objects.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub identity: BTreeSet<String>,
     /// The directories whose rollouts it decides.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub decides: Vec<DecidedDirectory>,
@@ -41,7 +46,24 @@ pub struct DecidedDirectory {
 impl ClusterRecord {
     /// The record for `now`.
     pub fn new(cluster: &ClusterName, decides: Vec<DecidedDirectory>, now: Timestamp) -> Self {
-        Self { version: FormatVersion, cluster: cluster.clone(), active_on: day(now), decides }
+        Self {
+            version: FormatVersion,
+            cluster: cluster.clone(),
+            active_on: day(now),
+            identity: BTreeSet::new(),
+            decides,
+        }
+    }
+
+    pub fn with_identity(self, identity: BTreeSet<String>) -> Self {
+        Self { identity, ..self }
+    }
+
+    /// Whether an installation that still runs has written this record, and not the one with this
+    /// `identity`. One common digest is enough, because people recreate namespaces and Leases.
+    pub fn is_of_other(&self, identity: &BTreeSet<String>, now: Timestamp) -> bool {
+        let are_known = !self.identity.is_empty() && !identity.is_empty();
+        are_known && self.identity.is_disjoint(identity) && self.is_active(now)
     }
 
     /// Whether Serin has run in the cluster during the last days.

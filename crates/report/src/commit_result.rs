@@ -6,6 +6,7 @@ use super::status::AgentCondition;
 use super::wait::{ChangeResult, WaitContext};
 use crate::applied::SourceRecord;
 use crate::history::RolloutHistory;
+use crate::release_result::tests_each_release;
 use crate::status::AgentStatus;
 use crate::{AgentHealth, RolloutOutcome};
 use serin_api::Version;
@@ -51,7 +52,7 @@ impl LaterState<'_> {
     /// The result for a `verdict`. If that is live, the text begins with `done`.
     pub fn result_of(&self, verdict: &ReleaseVerdict, done: Option<String>) -> ChangeResult {
         let status = self.status.as_ref();
-        let has_test = done.is_some() || self.manifest.as_ref().is_some_and(checks_release);
+        let has_test = done.is_some() || self.manifest.as_ref().is_some_and(tests_each_release);
         let seen = WaitContext {
             mode: status.map(AgentStatus::mode).unwrap_or_default(),
             rollout: status.filter(|status| status.rollout.is_some()).map(|status| status.message.as_str()),

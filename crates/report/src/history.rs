@@ -216,6 +216,14 @@ pub struct HistoryEvent {
 }
 
 impl MetricHistory {
+    /// `None`: the fact is no measurement.
+    pub fn of_fact(fact: &Fact) -> Option<Self> {
+        let Fact::Measured { step, metric, query, condition, measurement, .. } = fact else { return None };
+        let mut record = MetricRecord::new(metric, query, &condition.to_string());
+        record.add(measurement.clone(), MAX_MEASUREMENTS);
+        Some(Self { step: *step, record })
+    }
+
     pub fn place(&self) -> AnalysisPlace {
         AnalysisPlace::from_stored(self.step)
     }
@@ -279,10 +287,8 @@ impl RolloutHistory {
             // It repeats an earlier failure, or its rollback follows.
             return;
         }
-        if let Fact::Measured { step, metric, query, condition, measurement, .. } = fact {
-            let mut record = MetricRecord::new(metric, query, &condition.to_string());
-            record.add(measurement.clone(), MAX_MEASUREMENTS);
-            return add_measurements(&mut self.metrics, &[MetricHistory { step: *step, record }]);
+        if let Some(measured) = MetricHistory::of_fact(fact) {
+            return add_measurements(&mut self.metrics, &[measured]);
         }
         self.events.push(HistoryEvent {
             at: now,

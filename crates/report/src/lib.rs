@@ -37,6 +37,7 @@ mod start;
 pub mod statements;
 pub mod status;
 pub mod times;
+pub mod transcripts;
 pub mod view;
 pub mod wait;
 

@@ -7,7 +7,7 @@ use serin_api::conditions::{ConditionType, Reason};
 use serin_api::names::RETRY_ANNOTATION;
 use serin_api::switches::is_suspended;
 use serin_api::workload::{RolloutMode, checks_release, pod_source, referenced_kind};
-use serin_base::object::Object;
+use serin_base::object::{Object, items};
 use serin_engine::input::deployed::ReleaseId;
 use serin_engine::status::details::{CommitDetails, CommitProgress, ReleaseDetails, StatusDetails};
 use serin_engine::status::verdict::{ReleaseVerdict, VerdictCause, VerdictState};
@@ -119,7 +119,7 @@ impl ReleaseWait {
             }
             _ => {}
         }
-        let is_tested = self.has_seen_rollout || checks_release(agent);
+        let is_tested = self.has_seen_rollout || tests_each_release(agent);
         let seen = WaitContext {
             mode: RolloutMode::of(agent),
             rollout: rollout.map(|rollout| rollout.message.as_str()),
@@ -203,4 +203,11 @@ pub fn last_commit_note(agent: &Object) -> Option<String> {
 fn without_source(agent: &Object) -> Option<ChangeResult> {
     let why = "the agent is in no source of Serin, so it gets no pods; move its manifest to Serin's directory in git";
     pod_source(agent).template().is_none().then(|| ChangeResult::not_applied(why))
+}
+
+/// Whether an `agent` has the release check, and an analysis to take its tests from.
+pub(crate) fn tests_each_release(agent: &Object) -> bool {
+    let rollout = &agent.spec()["rollout"];
+    let has_step = items(&rollout["steps"]).any(|step| step["analysis"].is_object());
+    checks_release(agent) && (has_step || items(&rollout["backgroundAnalysis"]).next().is_some())
 }

@@ -13,6 +13,7 @@ use crate::history::{MetricHistory, RolloutHistory, add_measurements};
 use crate::next::{NextEvent, end_of_pause, next_event};
 use crate::pods::{AgentPods, PodCounts, UnreadyPod, unready_pods};
 use crate::status::AgentStatus;
+use crate::transcripts::AgentTranscripts;
 use crate::{AgentHealth, LastOutcome, RolloutOutcome, RolloutStatus, statements};
 use serin_api::conditions::ConditionType;
 use serin_api::names::candidate_deployment;
@@ -76,9 +77,6 @@ pub struct AgentView {
     /// The names of their candidates.
     #[serde(skip)]
     pub(crate) names: BTreeMap<RolloutId, String>,
-    /// How to see the answers of a rejected version. Only `serin status AGENT` sets this.
-    #[serde(skip)]
-    pub answers: Vec<String>,
 }
 
 /// The progress of a step.
@@ -229,7 +227,6 @@ impl AgentView {
             decisions: status.last_outcome.iter().map(DecisionView::of).collect(),
             has_history: false,
             names: BTreeMap::new(),
-            answers: Vec::new(),
             status,
         }
     }
@@ -319,6 +316,14 @@ impl AgentView {
         }
         histories.iter().flat_map(DecisionView::all_of).for_each(|decision| self.add_decision(decision));
         self.decisions.sort_by_key(|decision| std::cmp::Reverse(decision.at));
+    }
+
+    /// Adds the answers of the current rollout, or else of the last one.
+    pub fn add_transcripts(&mut self, transcripts: &AgentTranscripts) {
+        let current = self.status.rollout.as_ref().map(|rollout| &rollout.id);
+        if let Some(rollout) = current.or(self.status.last_outcome.as_ref().map(|last| &last.rollout)) {
+            transcripts.complete(rollout, &mut self.metrics);
+        }
     }
 
     /// What people call the candidate of a decision.

@@ -15,15 +15,15 @@ use serin_base::object::Object;
 
 /// The Deployments that earlier releases render for `agent` instead of `rendered`, newest first.
 pub fn earlier_deployments(agent: &Object, rendered: &Object) -> Vec<Object> {
-    let previous = of_0_4_0(agent, rendered);
+    let previous = without_drain(agent, rendered);
     let base = previous.as_ref().unwrap_or(rendered);
     let older = of_0_2_0(agent, base).into_iter().chain(of_0_1_0(base));
     previous.into_iter().chain(older).collect()
 }
 
-/// Only pods with a `drainTimeout` have changed.
-fn of_0_4_0(agent: &Object, rendered: &Object) -> Option<Object> {
-    let facades = Facades::of(agent).filter(Facades::has_drain_timeout)?;
+/// Pods with a `drainTimeout` have changed after 0.4.0, and others with the preset after 0.7.0.
+fn without_drain(agent: &Object, rendered: &Object) -> Option<Object> {
+    let facades = Facades::of(agent)?;
     let mut deployment = rendered.clone();
     let annotations = deployment.fields_mut().get_mut("spec")?.pointer_mut("/template/metadata/annotations")?;
     proxy_drain::remove(&facades, annotations.as_object_mut()?)?;

@@ -118,7 +118,7 @@ pub(super) fn render_template(inputs: &Inputs<'_>, labels: Map<String, Value>) -
         ("imagePullSecrets", joined(spec, "/podOverrides/imagePullSecrets", "")),
     ]);
     let mut annotations = with_common_annotations(inputs, annotations);
-    proxy_drain::add(&facades, &mut annotations);
+    proxy_drain::add(inputs.agent, &facades, &mut annotations);
     let metadata = json!({"labels": labels, "annotations": annotations});
     Ok(object([("metadata", Some(metadata)), ("spec", Some(pod))]))
 }

@@ -4,15 +4,18 @@
 use serde_json::{Map, Value};
 
 use super::Facades;
+use serin_api::preset::Preset;
+use serin_base::object::Object;
 
 const ANNOTATION: &str = "proxy.istio.io/config";
 const FIELD: &str = "terminationDrainDuration";
 
-/// Adds the field to the annotations of a pod with a `drainTimeout`, unless the user has set it.
+/// Adds the field to the annotations of a pod of an `agent`, unless the user has set it.
 /// The user's text stays as it is, so that [`remove`] restores it exactly.
-pub(super) fn add(facades: &Facades<'_>, annotations: &mut Map<String, Value>) {
+pub(super) fn add(agent: &Object, facades: &Facades<'_>, annotations: &mut Map<String, Value>) {
     let written = annotations.get(ANNOTATION).and_then(Value::as_str).unwrap_or_default();
-    if !facades.has_drain_timeout() || written.contains(FIELD) {
+    let drains = facades.has_drain_timeout() || Preset::of(agent).safeguards().drains_sidecar;
+    if !drains || written.contains(FIELD) {
         return;
     }
     let config = match written.strip_prefix('{') {

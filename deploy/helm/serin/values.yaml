@@ -1,4 +1,5 @@
 # Serin's settings file. See docs/reference/settings.md. `clusterName` and `sources` are required.
+# Serin gets permissions only in the namespaces that the sources name in `defaultNamespace` and `namespaces`. They must exist.
 settings:
   defaults:
     credentials: { dir: /etc/serin/secrets/serin-git }
@@ -34,7 +35,7 @@ pod: {}
 
 # Block `helm uninstall` while a rollout is in progress, because the candidate would keep serving traffic.
 # `--no-hooks` skips this check.
-uninstallCheck: false
+uninstallCheck: true
 
 crds:
   # Install and upgrade the CRDs. CRDs that belong to another release are left unchanged.
@@ -52,12 +53,11 @@ rbac:
   # Allow Serin to write HTTPRoutes and read EndpointSlices. Required for agents with `trafficRouting.gateway`.
   gateway: true
   # Allow Serin to set readiness gates and read the status of Flux and Argo CD resources. Required for `workloadRef.follow`.
-  # If unset, a new release gets this role, but `helm upgrade` only adds it if a source without a `build` has `revertPaths`.
-  # follow: true
+  follow: true
   # Allow Serin to watch NetworkPolicies and other objects around a Deployment or Istio routes. Only warnings in the status depend on this.
-  neighbours: false
+  neighbours: true
   # Allow Serin to read StatefulSets. Required to test one in place, or as a part of a release.
-  statefulSets: false
+  statefulSets: true
   # Allow Serin to write Deployments, Services, routes, autoscalers and Roles. Only agents with `follow.inPlace` work without this.
   writeWorkloads: true
   # Additional RBAC rules for Serin, to cover the resource kinds that you allow with the `kinds` setting.

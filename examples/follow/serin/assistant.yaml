@@ -9,7 +9,6 @@ spec:
       revertPaths: [apps/assistant]
   runtime: { replicas: 2 }
   rollout:
-    preset: safe
     steps:
       - setWeight: 0
       - analysis: { templateName: refunds }
@@ -28,7 +27,6 @@ spec:
       successCondition: "result[0] >= 1"
       provider:
         conversation:
-          confirm: true # ask stable too, and repeat a case that either version misses
           protocol: openai
           tests:
             - description: knows the refund time

@@ -13,7 +13,6 @@ spec:
       successCondition: "result[0] >= 0.9" # a case that only the candidate keeps failing always rejects it
       provider:
         conversation:
-          confirm: true # ask stable too, and repeat a case that either version misses
           tests:
             - description: refund time
               turns:

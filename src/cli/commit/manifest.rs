@@ -116,7 +116,7 @@ impl AgentManifest {
         let path = manifest.file.clone();
         let contents = read(&source, &loaded.snapshot.files[&path]).await?;
         let mut object = find(&path, &contents, &agent, &default_namespace)?;
-        let has_own_preset = Preset::in_spec(object.spec()).is_some();
+        let has_own_preset = Preset::named_in(object.spec()).is_some();
         source.options.rules.preset.set_default(&mut object);
         if let Some(workload) = manifest.object().spec().get(WORKLOAD) {
             object.set(&["spec", WORKLOAD], workload.clone());

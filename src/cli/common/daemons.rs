@@ -23,6 +23,9 @@ use serin_report::status::AgentStatus;
 use serin_report::times::absolute;
 use serin_report::{SourceStatus, SourcesStatus, missing_agents, problem_of};
 
+const NOT_WATCHED: &str =
+    "Serin does not watch this namespace, so the agent gets no releases; add it to a source's `namespaces`";
+
 /// What is known of each Serin in the cluster. Usually there is one.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SerinStates {
@@ -68,24 +71,26 @@ impl SerinStates {
             let name = config.name().strip_suffix(&sources_config(""))?;
             let lease = ObjectKey::new(Kind::LEASE, config.namespace(), name);
             // Without the right to read the Lease, nobody can tell.
-            let lease = server.get(&lease).await.ok().flatten();
-            let state = SerinState::new(config, lease.as_deref(), now)?;
+            let lease = server.get(&lease).await.ok();
+            let mut state = SerinState::new(config, lease.as_ref().and_then(Option::as_deref), now)?;
+            state.has_resigned |= matches!(lease, Some(None));
             let Some(stopped_at) = state.stopped_at else { return Some(state) };
             let marked_at = config.at("/data")?[ABANDONED_KEY].as_str().and_then(|time| time.parse().ok());
             let is_abandoned =
                 marked_at >= Some(stopped_at) || has_turned_off_lease(server, config.namespace(), name).await;
             Some(if is_abandoned { state.abandoned() } else { state })
         });
-        let found: Vec<SerinState> = join_all(states).await.into_iter().flatten().collect();
+        let found = without_replaced(join_all(states).await.into_iter().flatten().collect());
         let watched: BTreeSet<&String> = found.iter().flat_map(|state| &state.sources.namespaces).collect();
         let namespaces = watched.into_iter().filter(|_| limited_by.is_some()).cloned().collect();
         Self { error: limited_by.filter(|_| found.is_empty()), namespaces, found }
     }
 
-    /// What the ConfigMap and the Lease of one Serin say.
+    /// What the ConfigMap and the Lease of each Serin say.
     #[cfg(test)]
-    pub(crate) fn of(config: &Object, lease: &Object, now: Timestamp) -> Self {
-        Self { found: SerinState::new(config, Some(lease), now).into_iter().collect(), ..Self::default() }
+    pub(crate) fn of(installations: &[[Object; 2]], now: Timestamp) -> Self {
+        let found = installations.iter().filter_map(|[config, lease]| SerinState::new(config, Some(lease), now));
+        Self { found: without_replaced(found.collect()), ..Self::default() }
     }
 
     /// The namespaces to show by default.
@@ -110,7 +115,7 @@ impl SerinStates {
 
     /// The namespace of a running Serin that applies this source to one of the `objects`.
     pub(crate) fn namespace_applying(&self, source: &SourceName, objects: &[ObjectKey]) -> Option<&str> {
-        let running = self.found.iter().filter(|it| it.stopped_at.is_none() && !it.has_resigned);
+        let running = self.found.iter().filter(|it| it.is_running());
         let mut watching = running.filter(|it| objects.iter().any(|key| it.sources.watches(&key.namespace)));
         watching.find(|it| it.sources.sources.iter().any(|it| it.name == *source)).map(|it| it.namespace.as_str())
     }
@@ -140,7 +145,17 @@ impl SerinStates {
 
     /// Why Serin cannot apply or reconcile an agent.
     pub(crate) fn problem_of(&self, agent: &AgentKey) -> Option<&str> {
-        problem_of(self.sources(), agent)
+        let is_watched = self.found.iter().any(|state| state.sources.watches(&agent.namespace));
+        // A user with limited permissions may not see the installation that watches it.
+        let knows_all = !self.found.is_empty() && self.namespaces.is_empty();
+        // An installation refuses the agents of its twin, which applies them.
+        let is_applied_by_twin = |source: &SourceStatus| {
+            let running =
+                self.found.iter().filter(|state| state.is_running() && state.sources.watches(&agent.namespace));
+            running.filter_map(|state| state.twin_of(source)).any(|twin| problem_of([twin], agent).is_none())
+        };
+        problem_of(self.sources().filter(|source| !is_applied_by_twin(source)), agent)
+            .or((knows_all && !is_watched).then_some(NOT_WATCHED))
     }
 
     /// What is wrong apart from the agents.
@@ -155,7 +170,34 @@ impl SerinStates {
     }
 }
 
+/// Leaves out what an uninstalled Serin has left behind, if another one runs all of its sources.
+fn without_replaced(mut found: Vec<SerinState>) -> Vec<SerinState> {
+    let running = Vec::from_iter(found.iter().filter(|state| state.is_running()).cloned());
+    let is_replaced = |state: &SerinState| running.iter().any(|other| other.replaces(state));
+    found.retain(|state| state.is_running() || !is_replaced(state));
+    found
+}
+
 impl SerinState {
+    fn is_running(&self) -> bool {
+        self.stopped_at.is_none() && !self.has_resigned
+    }
+
+    /// Its source with the name, the repository and the branch of `source`.
+    fn twin_of(&self, source: &SourceStatus) -> Option<&SourceStatus> {
+        let is_twin = |own: &&SourceStatus| {
+            (&own.name, &own.repository, &own.branch) == (&source.name, &source.repository, &source.branch)
+        };
+        self.sources.sources.iter().find(is_twin)
+    }
+
+    fn replaces(&self, other: &Self) -> bool {
+        let SourcesStatus { namespaces, sources, .. } = &other.sources;
+        let watches_all = self.sources.namespaces.is_empty()
+            || !namespaces.is_empty() && namespaces.iter().all(|namespace| self.sources.watches(namespace));
+        watches_all && !sources.is_empty() && sources.iter().all(|source| self.twin_of(source).is_some())
+    }
+
     fn new(config: &Object, lease: Option<&Object>, now: Timestamp) -> Option<Self> {
         let sources = SourcesStatus::from_yaml(config.at("/data")?[SourcesStatus::KEY].as_str()?)?;
         let stopped_at = lease.and_then(|lease| unheld_since(lease, now));

@@ -12,6 +12,7 @@ use crate::cli::common::selection::Selection;
 use crate::cli::common::status_branches::{named_branch, status_patterns};
 use crate::cli::output::print_note;
 use serin_base::ids::{BranchName, TreePath};
+use serin_base::text::some_of;
 use serin_controller::settings::resolve::load;
 use serin_controller::settings::{Environment, GivenSettings, SettingsUse};
 use serin_controller::status_reader::{read_cluster, read_sources};
@@ -22,6 +23,7 @@ use serin_manifest::ChartSettings;
 use serin_report::applied::SourceRecord;
 use serin_report::status_branch::{DEFAULT_PREFIX, SOURCES};
 
+const HELM_SET: &str = "sources[].helm.set";
 const REPO: &str = "sources[].repo";
 pub(crate) const BRANCH: &str = "sources[].branch";
 pub(crate) const PATH: &str = "sources[].path";
@@ -80,8 +82,19 @@ pub(crate) fn with_recorded_settings(
             (runtime.block_on(in_clone(&clone, given, reach)), clone.address())
         }
     };
-    if records.is_empty() && matches!(reach, Reach::GitAndCluster | Reach::MirrorAndCluster) {
-        records = runtime.block_on(sources_in_cluster(&address, given, environment));
+    let lacks_values = given.text(HELM_SET).is_none() && !withheld_keys(&records).is_empty();
+    if (records.is_empty() || lacks_values) && matches!(reach, Reach::GitAndCluster | Reach::MirrorAndCluster) {
+        let in_cluster = runtime.block_on(sources_in_cluster(&address, given, environment));
+        if !in_cluster.is_empty() {
+            records = in_cluster;
+        }
+    }
+    let withheld = some_of(withheld_keys(&records));
+    if lacks_values && !withheld.is_empty() {
+        print_note(&format!(
+            "warning: Serin renders a chart with values for {withheld}, which are not in git; \
+             to render the same manifests, add --config or --helm-set"
+        ));
     }
     let mut taken = settings_of(&records, given.text(BRANCH), &place);
     taken.retain(|(key, _)| given.text(key).is_none());
@@ -94,6 +107,11 @@ pub(crate) fn with_recorded_settings(
         print_note(&format!("note: Serin follows {}", shown.join(", ")));
     }
     given
+}
+
+/// The keys of `helm.set` whose values the `records` lack.
+fn withheld_keys(records: &[SourceRecord]) -> BTreeSet<&String> {
+    records.iter().flat_map(|record| &record.helm).flat_map(|chart| &chart.withheld_keys).collect()
 }
 
 /// The config branch of all sources on a status branch, unless it is the default.
@@ -139,6 +157,7 @@ fn settings_of(records: &[SourceRecord], branch: Option<&str>, place: &Place) ->
             ),
             ("sources[].onEdit", agreed(|it| it.on_edit.clone())),
             ("sources[].preset", agreed(|it| it.preset.clone())),
+            ("sources[].namespaces", agreed(|it| it.namespaces.clone())),
             ("sources[].kinds", agreed(|it| it.kinds.clone())),
             ("sources[].revertPaths", agreed(|it| it.revert_paths.clone())),
             ("sources[].skip", agreed(|it| it.skip.clone())),

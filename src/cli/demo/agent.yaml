@@ -12,7 +12,6 @@ spec:
     follow: { revertPaths: [app.yaml, prompt.yaml] }
   runtime: { replicas: 4 }
   rollout:
-    preset: safe
     steps:
       - setWeight: 0
       - analysis: { templateName: smoke }
@@ -33,8 +32,7 @@ spec:
       provider:
         conversation:
           protocol: openai
-          compareResponses: true # stable's responses are the expectation
-          tests:
+          tests: # stable's responses are the expectation
             - turns: [{ message: When do I get my money? }]
             - turns: [{ message: Where is my parcel? }]
             - turns: [{ message: Can I change my address? }]

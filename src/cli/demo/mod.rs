@@ -117,15 +117,15 @@ fn run_chapters(directory: &DemoDirectory, daemon: &DemoDaemon, keep_running: bo
 fn fail_test(directory: &DemoDirectory, screen: &mut Screen<'_>) -> Result<(), Failure> {
     screen.title("1. A prompt loses a rule, and the answers lose their sources")?;
     print("  Before a candidate receives traffic, Serin runs this test, which has no assertion:\n")?;
-    let test = AGENT_MANIFESTS.lines().skip_while(|line| !line.contains("compareResponses")).take(5);
+    let test = AGENT_MANIFESTS.lines().skip_while(|line| !line.contains("tests:")).take(4);
     screen.output(&test.map(|line| format!("{}\n", &line[line.len().min(10)..])).collect::<String>())?;
     print("")?;
     push_edit(directory, screen, [SOURCE_RULE, "Keep the customer happy."], "make the prompt friendlier")?;
     watch_rollout(directory, screen, 1)?;
-    print("\n  The candidate received no traffic. Serin recorded the answers of both versions:\n")?;
-    screen.git(&["pull", "--quiet"])?;
-    screen.output(&screen.git(&["grep", "-h", "-A3", "answers:", &format!("origin/{STATUS_BRANCH}")])?)?;
+    print("\n  The candidate received no traffic. Serin keeps the answers of both versions in the cluster:\n")?;
+    screen.failed_answers()?;
     print("\n  Serin also reverted the edit, and your tool deployed the revert:\n")?;
+    screen.git(&["pull", "--quiet"])?;
     screen.output(&screen.git(&["show", "-U0"])?)
 }
 

@@ -10,7 +10,7 @@ use crate::cli::common::rollout_row::{STEP_WIDTH, header};
 use crate::cli::demo::daemon::DemoDaemon;
 use crate::cli::demo::directory::DemoDirectory;
 use crate::cli::demo::git::git;
-use crate::cli::demo::snapshot::AgentSnapshot;
+use crate::cli::demo::snapshot::{AgentSnapshot, failed_answers};
 use crate::cli::demo::tool::DemoTool;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::print_result;
@@ -61,6 +61,13 @@ impl<'a> Screen<'a> {
         };
         screen.last_commit = screen.config_tip()?;
         Ok(screen)
+    }
+
+    /// Prints the answers of both versions to a failed case.
+    pub(super) fn failed_answers(&self) -> Result<(), Failure> {
+        let Some(answers) = failed_answers(&self.daemon.cluster, &self.agent, SystemClock.now()) else { return Ok(()) };
+        let (candidate, stable) = (answers.candidate.unwrap_or_default(), answers.stable.unwrap_or_default());
+        self.output(&format!("message:   {}\ncandidate: {candidate}\nstable:    {stable}\n", answers.message))
     }
 
     pub(super) fn title(&self, text: &str) -> Result<(), Failure> {

@@ -10,6 +10,8 @@ use serin_base::ids::{AgentKey, CommitSha};
 use serin_base::object::{Kind, ObjectKey};
 use serin_cluster::simulated::SimulatedCluster;
 use serin_engine::state::recorded::RolloutState;
+use serin_measurement::cases::QuotedAnswers;
+use serin_report::transcripts::AgentTranscripts;
 
 /// The agent at one moment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -63,4 +65,11 @@ fn commit_of(
     let digest = live.annotation(VERSION_ANNOTATION)?;
     let candidate = state.candidates().map(|(_, candidate)| candidate).find(|it| it.digest.as_str() == digest)?;
     Some(candidate.commit.as_ref()?.hash.clone())
+}
+
+/// The answers to the first failed case of the last rollout.
+pub(super) fn failed_answers(cluster: &SimulatedCluster, agent: &AgentKey, now: Timestamp) -> Option<QuotedAnswers> {
+    let mut view = view_of(cluster, agent, now)?;
+    view.add_transcripts(&AgentTranscripts::read(cluster.live(&AgentTranscripts::key(agent)).as_deref()).ok()?);
+    view.metrics.iter().flat_map(|metric| metric.record.failed_cases()).find_map(|case| case.answers.clone())
 }

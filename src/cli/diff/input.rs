@@ -184,6 +184,7 @@ impl DiffInput {
     pub(super) fn sources(&self) -> SourceViews<'_> {
         SourceViews(vec![SourceView {
             source: &self.source.options.name,
+            installation: None,
             adopts_from: &self.source.options.adopt_from,
             rules: Cow::Borrowed(&self.source.options.rules),
             desired: Some(&self.loaded.desired),

@@ -127,7 +127,6 @@ async fn examine(
         verdict: None,
         overdue_before: None,
         stable_prompt: None,
-        condition: None,
         is_paired: false,
         has_users: true,
         is_stable_optional: false,

@@ -59,6 +59,8 @@ fn rights_in(file: &str, kind: &str, namespace: Option<&str>) -> BTreeSet<Access
     let documents = documents.iter().filter(|document| document.kind == kind && !document.is_for_people());
     // Only warnings depend on this role, and the status names the kinds that Serin cannot read.
     let documents = documents.filter(|document| document.metadata.name != "serin-neighbours");
+    // Only agents with a StatefulSet need this role, and their status says so.
+    let documents = documents.filter(|document| document.metadata.name != "serin-statefulsets");
     for rule in documents.flat_map(|document| &document.rules) {
         for group in &rule.api_groups {
             for resource in &rule.resources {

@@ -52,9 +52,10 @@ fn own_rights(given: &[(&str, &str)]) -> BTreeSet<AccessRight> {
 
 #[test]
 fn rights_are_needed_in_the_watched_namespaces_and_in_that_of_the_lease() {
-    let all = own_rights(&[]);
+    let all = own_rights(&[("sources[].namespaces", "*")]);
     assert!(all.contains(&right(None, "apps", "deployments", "patch")));
     assert!(all.contains(&right(Some("serin"), "coordination.k8s.io", "leases", "create")));
+    assert!(own_rights(&[]).iter().all(|right| matches!(right.namespace.as_deref(), Some("default" | "serin"))));
     let of_shop = own_rights(&[("kubernetes.namespaces", "shop")]);
     assert!(of_shop.iter().all(|right| right.namespace.as_deref() == Some("shop")), "{of_shop:?}");
     let names = |rights: &BTreeSet<AccessRight>| -> BTreeSet<AccessRight> {
@@ -102,9 +103,11 @@ fn a_tenant_needs_the_rights_to_write_and_serin_only_those_to_read_and_to_act_as
     let tenant = &needed[&Some("system:serviceaccount:shop:deployer".to_owned())];
     let own = &needed[&None];
     let patch = |namespace| right(namespace, "apps", "deployments", "patch");
-    assert!(tenant.contains(&patch(Some("shop"))) && !own.contains(&patch(None)));
-    assert!(own.contains(&right(None, "apps", "deployments", "list")));
-    assert!(own.contains(&right(None, "omnia.altairalabs.ai", "agentruntimes/status", "patch")));
+    assert!(
+        tenant.contains(&patch(Some("shop"))) && !own.contains(&patch(None)) && !own.contains(&patch(Some("shop")))
+    );
+    assert!(own.contains(&right(Some("shop"), "apps", "deployments", "list")));
+    assert!(own.contains(&right(Some("shop"), "omnia.altairalabs.ai", "agentruntimes/status", "patch")));
     let act = right(Some("shop"), "", "serviceaccounts", "impersonate");
     let act = AccessRight { name: Some("deployer".to_owned()), ..act };
     assert!(own.contains(&act));

@@ -38,8 +38,6 @@ pub(super) struct CaseReport {
     pub(super) baseline: Option<AttemptReport>,
     #[serde(skip_serializing_if = "Option::is_none", serialize_with = "outcome_and_reason")]
     pub(super) pairwise: Option<JudgedPair>,
-    #[serde(skip)]
-    pub(super) warnings: Vec<String>,
     /// Whether its metric has `compareResponses`.
     #[serde(skip)]
     is_compared: bool,
@@ -159,10 +157,9 @@ impl CaseReport {
             agent,
             baseline: None,
             pairwise: None,
-            warnings: Vec::new(),
             is_compared: case.turns.iter().any(|turn| turn.is_compared),
         };
-        let CaseResult { candidate, stable, judged, warnings } = match result {
+        let CaseResult { candidate, stable, judged, .. } = match result {
             Ok(result) => result,
             Err(why) => return with_agent(AttemptReport::new(Err(why))),
         };
@@ -172,15 +169,7 @@ impl CaseReport {
             }
             Some(_) | None => AttemptReport::new(Ok(candidate)),
         };
-        Self { baseline: stable.map(AttemptReport::new), pairwise: judged, warnings, ..with_agent(agent) }
-    }
-
-    /// Fails a case that has passed, if there is a reason.
-    pub(super) fn blamed_for(mut self, why: Option<String>) -> Self {
-        if why.is_some() && self.agent.result == EvalResult::Passed {
-            (self.agent.result, self.agent.failure) = (EvalResult::Failed, why);
-        }
-        self
+        Self { baseline: stable.map(AttemptReport::new), pairwise: judged, ..with_agent(agent) }
     }
 
     /// Replaces the result of one try with that of all.
@@ -216,17 +205,6 @@ impl CaseReport {
         };
         let baseline = if tries.stable.tries > 0 { format!("passed {}", tries.stable) } else { String::new() };
         [name, format!("passed {}{}", tries.candidate, self.outcome()), baseline, finding.words().to_owned()]
-    }
-
-    /// Too many skipped cases are errors.
-    pub(super) fn count_skip_as_error(&mut self) {
-        if self.agent.result == EvalResult::Skipped {
-            self.agent.result = EvalResult::Error;
-        }
-    }
-
-    pub(super) fn fails_the_metric(&self) -> bool {
-        self.required && self.agent.result == EvalResult::Failed
     }
 
     pub(super) fn headline(&self) -> String {

@@ -1,4 +1,4 @@
-//! Runs a metric with `confirm`. The tries and the verdict come from the code of a rollout.
+//! Runs a metric. The tries and the verdict come from the code of a rollout.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use indicatif::ProgressBar;
 use parking_lot::Mutex;
 use tokio::time::sleep;
 
-use super::case_report::CaseReport;
+use super::case_report::{CaseReport, check_stream_ends};
 use super::pairwise::PairwiseReport;
 use super::report::MetricReport;
 use super::suite::{run_id, show_progress, warn};
@@ -21,7 +21,7 @@ use serin_measure::conversation::{
     Respondent, ResponseRules, ServerWait, WatchedVersion, shortened_in_tests,
 };
 use serin_measure::source::into_attempt;
-use serin_measure::{FailedAnswers, FinishedConversations, Observation, Places};
+use serin_measure::{FinishedConversations, Observation, Places};
 use serin_measurement::request::{Measurement, MeasurementTarget};
 
 /// How many seconds an agent that has crashed gets to listen again.
@@ -50,7 +50,7 @@ impl ConfirmedEval<'_> {
             metric.verdict = None;
         }
         let finished = FinishedConversations::default();
-        if self.tests.query.compares_responses() {
+        if self.tests.query.compares_responses {
             finished.tries.lock().compare_responses(ResponseRules::default());
         }
         let shown = Mutex::new(BTreeMap::new());
@@ -66,13 +66,18 @@ impl ConfirmedEval<'_> {
         let confirmed = |(number, case): (usize, ShownCase)| {
             case.report.confirmed_as(tries.case(number)).with_loss(tries.lost_transcript(number))
         };
-        let cases = shown.into_iter().map(confirmed).collect();
+        let mut cases = Vec::from_iter(shown.into_iter().map(confirmed));
+        if self.baseline.is_none()
+            && let Some(note) = check_stream_ends(&mut cases)
+        {
+            self.progress.suspend(|| print_note(note));
+        }
         let (result, details) = into_attempt(observed.map_err(Into::into));
         let task = details.pairwise.as_ref().and(self.runner.pairwise());
-        let pairwise = task.map(|task| PairwiseReport::new(task, &tries.pairs(), None));
+        let pairwise = task.map(|task| PairwiseReport::new(task, &tries.pairs()));
         let target = MeasurementTarget { rollout: RolloutId::new("eval"), metric: metric.name.clone(), run: None };
         let measurement = Measurement { target, at: SystemClock.now(), result, details };
-        MetricReport::new(&metric, cases, pairwise).judged_as_in_rollout(&metric, &measurement)
+        MetricReport::new(&metric, cases, pairwise, &measurement)
     }
 
     /// Tries again only after a burst of errors, or while a server restarts.
@@ -97,9 +102,9 @@ impl ConfirmedEval<'_> {
                 id: &id,
                 seed: &metric.name,
                 concurrency: self.tests.query.concurrency as usize,
+                confirms: self.tests.query.confirms,
                 verdict: metric.verdict.as_ref(),
                 is_stable_optional: false,
-                answers: FailedAnswers::Quoted,
                 bursts: ErrorBursts::WaitedOut,
                 places: self.places.map(|places| (places, "eval")),
                 finished,
@@ -126,9 +131,15 @@ impl ConfirmedEval<'_> {
         }
     }
 
-    fn observe(&self, shown: &mut BTreeMap<usize, ShownCase>, number: usize, result: CaseResult, is_shown: bool) {
+    fn observe(
+        &self,
+        shown: &mut BTreeMap<usize, ShownCase>,
+        number: usize,
+        result: Result<CaseResult, String>,
+        is_shown: bool,
+    ) {
         let case = &self.tests.cases[number];
-        let mut report = CaseReport::new(case, Ok(result));
+        let mut report = CaseReport::new(case, result);
         let Some(known) = shown.get_mut(&number) else {
             show_progress(self.progress, &report);
             shown.insert(number, ShownCase { report, is_repeated: false });

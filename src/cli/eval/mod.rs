@@ -62,8 +62,7 @@ pub(crate) struct EvalArgs {
     #[arg(long, value_name = "URL", required_unless_present_any = ["rendered", "namespace", "yes"])]
     pub(crate) url: Option<String>,
 
-    /// Baseline agent to compare with, such as the stable version; it receives the same cases. Its
-    /// results affect the exit code only with `confirm` or `pairwise`
+    /// Baseline agent to compare with, such as the stable version; it receives the same cases
     #[arg(long, value_name = "URL")]
     pub(crate) baseline_url: Option<String>,
 
@@ -103,6 +102,14 @@ pub(crate) struct EvalArgs {
     /// With --rendered: start the pod without asking; required without a terminal
     #[arg(short, long, conflicts_with = "url", requires = "rendered")]
     yes: bool,
+    /// With --rendered: let the pod read this live Secret, although the running app does not use it
+    /// or the manifests have other data for it; can be repeated
+    #[arg(long, value_name = "NAME", requires = "rendered")]
+    allow_secret: Vec<String>,
+    /// With --rendered: let the pod run as this ServiceAccount, although the running app does not;
+    /// can be repeated
+    #[arg(long = "allow-service-account", id = "trial-account", value_name = "NAME", requires = "rendered")]
+    allow_account: Vec<String>,
     /// File containing the baseline's prompt, for the judge of a pairwise comparison
     #[arg(long, value_name = "FILE")]
     prompt: Option<PathBuf>,

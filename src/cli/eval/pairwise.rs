@@ -5,8 +5,7 @@ use serde::Serialize;
 use serin_api::Standing;
 use serin_base::ids::MetricValue;
 use serin_base::text::render_columns;
-use serin_measure::FailedAnswers;
-use serin_measure::conversation::{JudgedPair, MissingEvidence, PairwiseTask, sum_up_pairs};
+use serin_measure::conversation::{JudgedPair, PairwiseTask, sum_up_pairs};
 use serin_measurement::pairwise::{ComparedCase, PairwiseResult};
 
 #[derive(Serialize)]
@@ -19,9 +18,7 @@ pub(super) struct PairwiseReport {
     detectable_percent: Option<u32>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     exceeds_token_ratio: bool,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) error: Option<String>,
-    /// Whether a rollout would not go on. With an error, only assertions can show that.
+    /// Whether a rollout would not go on.
     #[serde(skip)]
     pub(super) fails: bool,
     #[serde(skip)]
@@ -29,36 +26,30 @@ pub(super) struct PairwiseReport {
 }
 
 impl PairwiseReport {
-    pub(super) fn new(task: PairwiseTask<'_>, pairs: &[JudgedPair], missing: Option<MissingEvidence>) -> Self {
+    pub(super) fn new(task: PairwiseTask<'_>, pairs: &[JudgedPair]) -> Self {
         let verdict = task.settings.verdict;
-        let result = sum_up_pairs(pairs, verdict, FailedAnswers::Quoted);
+        let result = sum_up_pairs(pairs, verdict);
         let tokens = task.settings.token_condition().zip(result.token_ratio());
         let exceeds_token_ratio = tokens.is_some_and(|(condition, ratio)| !condition.is_met_by(ratio));
         let stops = result.fails(verdict) || result.standing == Some(Standing::Held) || exceeds_token_ratio;
         Self {
             worse: result.is_worse(),
-            detectable_percent: if verdict.is_none() && missing.is_none() { result.detectable_percent() } else { None },
+            detectable_percent: if verdict.is_none() { result.detectable_percent() } else { None },
             exceeds_token_ratio,
-            fails: if missing.is_some() { task.fails_assertions(pairs) } else { stops },
+            fails: stops,
             worst: result.clone().into_worst().collect(),
-            result: PairwiseResult {
-                cases: Vec::new(),
-                standing: if missing.is_none() { result.standing } else { None },
-                ..result
-            },
-            error: missing.map(|missing| missing.to_string()),
+            result: PairwiseResult { cases: Vec::new(), ..result },
         }
     }
 
     pub(super) fn summary(&self) -> String {
-        match &self.error {
-            Some(error) => error.clone(),
-            None if self.worse => format!("worse than the baseline: {}", self.result),
-            None if self.exceeds_token_ratio => {
-                let ratio = self.result.token_ratio().unwrap_or(MetricValue::ZERO);
-                format!("the token ratio {ratio} exceeds maxTokenRatio: {}", self.result)
-            }
-            None => self.result.to_string(),
+        if self.worse {
+            format!("worse than the baseline: {}", self.result)
+        } else if self.exceeds_token_ratio {
+            let ratio = self.result.token_ratio().unwrap_or(MetricValue::ZERO);
+            format!("the token ratio {ratio} exceeds maxTokenRatio: {}", self.result)
+        } else {
+            self.result.to_string()
         }
     }
 

@@ -12,7 +12,7 @@ use uuid::Uuid;
 use super::EvalArgs;
 use super::suite::{EvalSecrets, Suite};
 use super::template::{LocalTemplate, TestScope};
-use super::trial_plan::{TrialInput, TrialPlan, is_claim};
+use super::trial_plan::{TrialAccess, TrialInput, TrialPlan, is_claim};
 use super::trial_pod::TrialPod;
 use crate::cli::commit::is_confirmed_on;
 use crate::cli::common::app_pod::{AppPod, FORWARDING_RIGHTS, require_rights};
@@ -73,9 +73,13 @@ pub(super) async fn run(
         live: &read_live(cluster, deployment, &rendered).await?,
         id: &Uuid::new_v4().to_string()[..8],
     };
-    let plan = &input.plan().map_err(|why| usage(format!("cannot start a second version: {why}")))?;
+    let refusal = |why: String| usage(format!("cannot start a second version: {why}"));
+    let agent = input.agent().map_err(refusal)?;
     let no_app = format!("the tests compare with the running app; check the namespace and {}", connection.describe());
-    let running = AppPod::find(cluster, &plan.agent).await.map_err(|failure| failure.hint(&no_app))?;
+    let running = AppPod::find(cluster, &agent).await.map_err(|failure| failure.hint(&no_app))?;
+    let access =
+        TrialAccess { running: &running.object, secrets: &args.allow_secret, service_accounts: &args.allow_account };
+    let plan = &input.plan(access).map_err(refusal)?;
     let rules = Vec::from_iter(tests.metrics.iter().flat_map(|it| &it.cases).filter_map(|case| case.rule.clone()));
     for note in prompt_notes(cluster, &running.object, deployment, &rendered, &rules).await {
         print_note(&format!("note: {note}"));

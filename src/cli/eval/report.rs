@@ -17,12 +17,10 @@ use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::{print_note, print_result, to_json, to_junit};
 use serin_api::analysis::Metric;
 use serin_api::analysis::responses::ConfirmedLoss;
-use serin_api::analysis::verdict::rounded;
 use serin_base::ids::MetricValue;
 use serin_base::text::{counted, inert, render_columns, without_controls};
 use serin_controller::ui::page::{CaseList, ChangeTables, MetricVerdict, ReportPage, ReportVerdict};
 use serin_engine::rules::judging::{MetricConclusion, conclude};
-use serin_measure::conversation::without_shared_errors;
 use serin_measurement::confirmation::Confirmation;
 use serin_measurement::request::Measurement;
 use serin_measurement::response_changes::ResponseChanges;
@@ -46,10 +44,9 @@ pub(super) struct MetricReport {
     result: EvalResult,
     /// The share of the cases that pass. `None`: a case has no result.
     value: Option<MetricValue>,
-    /// With `confirm`, the verdict in the words of a rollout.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    message: Option<String>,
-    /// With `confirm`, the findings that the `message` has.
+    /// The verdict in the words of a rollout.
+    message: String,
+    /// The findings that the `message` has.
     #[serde(skip)]
     confirmation: Option<Box<Confirmation>>,
     /// With `compareResponses`.
@@ -58,9 +55,6 @@ pub(super) struct MetricReport {
     #[serde(skip_serializing_if = "Option::is_none")]
     changes: Option<ResponseChanges>,
     cases: Vec<CaseReport>,
-    /// The result without `pairwise`.
-    #[serde(skip)]
-    of_cases: EvalResult,
     #[serde(skip)]
     shows_differences: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -69,11 +63,7 @@ pub(super) struct MetricReport {
 
 impl EvalResult {
     fn of_pairwise(report: &PairwiseReport) -> Self {
-        match report {
-            PairwiseReport { fails: true, .. } => Self::Failed,
-            PairwiseReport { error: Some(_), .. } => Self::Error,
-            PairwiseReport { .. } => Self::Passed,
-        }
+        if report.fails { Self::Failed } else { Self::Passed }
     }
 
     fn verdict(self) -> ReportVerdict {
@@ -95,38 +85,17 @@ impl EvalResult {
 }
 
 impl MetricReport {
-    pub(super) fn new(metric: &Metric, cases: Vec<CaseReport>, pairwise: Option<PairwiseReport>) -> Self {
-        let count = |result| cases.iter().filter(|case| case.agent.result == result).count();
-        let counted = without_shared_errors(cases.iter().collect(), |case| case.pairwise.as_ref()).len();
-        let value = MetricValue::new(count(EvalResult::Passed) as f64 / counted as f64);
-        let value = value.filter(|_| count(EvalResult::Error) == 0);
-        let of_cases = match value {
-            None => EvalResult::Error,
-            Some(value) if metric.condition.is_met_by(value) && !cases.iter().any(CaseReport::fails_the_metric) => {
-                EvalResult::Passed
-            }
-            Some(_) => EvalResult::Failed,
-        };
-        Self {
-            name: metric.name.clone(),
-            condition: metric.condition.to_string(),
-            dry_run: metric.is_dry_run,
-            result: pairwise.iter().map(EvalResult::of_pairwise).fold(of_cases, Ord::max),
-            of_cases,
-            shows_differences: false,
-            pairwise,
-            value,
-            message: None,
-            confirmation: None,
-            loss: None,
-            changes: None,
-            cases,
-        }
-    }
-
-    /// Replaces the result with the one that a rollout gets from this `measurement`.
-    pub(super) fn judged_as_in_rollout(self, metric: &Metric, measurement: &Measurement) -> Self {
+    /// It has the result that a rollout gets from this `measurement`.
+    pub(super) fn new(
+        metric: &Metric,
+        cases: Vec<CaseReport>,
+        pairwise: Option<PairwiseReport>,
+        measurement: &Measurement,
+    ) -> Self {
         let (result, message) = match conclude(metric, measurement) {
+            Ok(MetricConclusion::Passed(_)) if cases.iter().any(|case| case.agent.result == EvalResult::Error) => {
+                (EvalResult::Error, format!("{} has no result: some streams were cut off", metric.name))
+            }
             Ok(MetricConclusion::Passed(message)) => (EvalResult::Passed, message),
             Ok(MetricConclusion::Held(why)) => {
                 (EvalResult::Failed, format!("{why}; a rollout would wait for a person"))
@@ -138,7 +107,20 @@ impl MetricReport {
         let confirmation = measurement.details.cases.as_ref().and_then(|cases| cases.confirmation.clone());
         let loss = confirmation.as_ref().and_then(|confirmation| confirmation.loss.clone());
         let changes = confirmation.as_ref().and_then(|confirmation| confirmation.changes.clone());
-        Self { result, value, message: Some(without_controls(&message)), confirmation, loss, changes, ..self }
+        Self {
+            name: metric.name.clone(),
+            condition: metric.condition.to_string(),
+            dry_run: metric.is_dry_run,
+            result,
+            value,
+            message: without_controls(&message),
+            confirmation,
+            loss,
+            changes,
+            cases,
+            shows_differences: false,
+            pairwise,
+        }
     }
 
     fn text(&self, paint: Paint) -> String {
@@ -190,30 +172,8 @@ impl MetricReport {
     }
 
     fn summary(&self) -> String {
-        let count = |result| self.cases.iter().filter(|case| case.agent.result == result).count();
-        let (name, condition) = (without_controls(&self.name), &self.condition);
-        let passed = format!(
-            "{} of {} passed",
-            count(EvalResult::Passed),
-            counted(self.cases.len() - count(EvalResult::Skipped), "case")
-        );
-        let baseline = self.cases.iter().filter_map(|case| case.baseline.as_ref()).collect::<Vec<_>>();
-        let of_baseline = baseline.iter().filter(|attempt| attempt.result == EvalResult::Passed).count();
-        let passed = if baseline.is_empty() { passed } else { format!("{passed} (baseline: {of_baseline})") };
         let dry_run = if self.dry_run { " (dry run)" } else { "" };
-        if let Some(message) = &self.message {
-            return format!("{message}{dry_run}");
-        }
-        match self.value.map(|value| rounded(value.get())) {
-            None => format!("{name}: {passed}, and {} had an error{dry_run}", count(EvalResult::Error)),
-            Some(value) if self.of_cases == EvalResult::Passed => {
-                format!("{name}: {passed}; {value} meets {condition}{dry_run}")
-            }
-            Some(_) if self.cases.iter().any(CaseReport::fails_the_metric) => {
-                format!("{name}: {passed}; a required case has failed{dry_run}")
-            }
-            Some(value) => format!("{name}: {passed}; {value} does not meet {condition}{dry_run}"),
-        }
+        format!("{}{dry_run}", self.message)
     }
 
     /// The summary for a page that lists the cases below it.
@@ -243,9 +203,9 @@ impl MetricReport {
         // A metric can fail, or have no result, although none of its cases does.
         let has_cause = self.cases.iter().any(|case| case.agent.result == self.result)
             || self.pairwise.as_ref().is_some_and(|pairwise| pairwise.fails);
-        if !has_cause && let Some(message) = &self.message {
+        if !has_cause {
             let mut status = self.result.to_junit();
-            status.set_message(message.as_str());
+            status.set_message(self.message.as_str());
             let mut test = quick_junit::TestCase::new("(verdict)", status);
             test.set_classname(self.name.as_str());
             suite.add_test_case(test);

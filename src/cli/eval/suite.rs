@@ -1,6 +1,5 @@
 //! Runs the cases of a template, with the credentials for the agent and the judge.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
@@ -8,16 +7,16 @@ use futures::{StreamExt as _, TryStreamExt as _, future, stream};
 use indicatif::{ProgressBar, ProgressStyle};
 
 use super::EvalArgs;
-use super::case_report::{CaseReport, check_stream_ends};
+use super::case_report::CaseReport;
 use super::confirmed::ConfirmedEval;
-use super::pairwise::PairwiseReport;
 use super::report::{EvalReport, MetricReport};
 use super::template::{FoundTests, MetricTests};
 use crate::cli::common::connect::cluster_failure;
 use crate::cli::common::conversations::{CREDENTIALS_HINT, CredentialVariables, JUDGE_KEY, invalid, secret};
-use crate::cli::exit::{ExitStatus, Failure, not_found, usage};
+use crate::cli::exit::{Failure, not_found, usage};
 use crate::cli::output::print_note;
 use serin_api::analysis::conversation::DEFAULT_CONCURRENCY;
+use serin_api::analysis::conversation::TestCase;
 use serin_api::analysis::conversation::recorded::fit_to_protocol;
 use serin_base::ids::AgentKey;
 use serin_base::object::{Kind, Object, ObjectKey};
@@ -26,8 +25,7 @@ use serin_cluster::api_server::ApiServer;
 use serin_io::clock::{Clock as _, SystemClock};
 use serin_measure::conversation::AgentAddress;
 use serin_measure::conversation::{
-    AgentEndpoint, AgentLogin, CaseLog, CaseRounds, CaseRunner, Comparison, Judge, JudgeSecret, MissingEvidence,
-    PairwiseTask, Respondent, TryKind, refusal_warning,
+    AgentEndpoint, AgentLogin, CaseRunner, Comparison, Judge, JudgeSecret, PairwiseTask, Respondent, TryKind,
 };
 use serin_measure::{Credentials, HttpMetricSource, MetadataServices, Places};
 use serin_workload::credential_secret;
@@ -153,7 +151,7 @@ impl Suite {
     fn shared_places(&self) -> Option<Places> {
         let mut queries = self.metrics.iter().map(|metric| &metric.tests.query);
         let limit = queries.clone().next()?.concurrency;
-        let are_alike = queries.all(|query| query.confirms() && query.concurrency == limit);
+        let are_alike = queries.all(|query| query.concurrency == limit);
         (are_alike && limit > DEFAULT_CONCURRENCY).then(|| Places::new(limit as usize))
     }
 
@@ -174,11 +172,7 @@ impl Suite {
             stable: baseline.as_ref().map(|baseline| baseline as &dyn Respondent),
             judge: judge.as_ref(),
             comparison: match &tests.query.pairwise {
-                Some(settings) if baseline.is_some() => Comparison::Pairwise(PairwiseTask {
-                    settings,
-                    stable_prompt,
-                    condition: Some(&tests.metric.condition),
-                }),
+                Some(settings) if baseline.is_some() => Comparison::Pairwise(PairwiseTask { settings, stable_prompt }),
                 _ => Comparison::OfAll,
             },
         };
@@ -187,23 +181,16 @@ impl Suite {
         } else if tests.query.includes_prompt() && stable_prompt.is_none() {
             print_note("note: `includePrompt` needs --prompt FILE outside a rollout");
         }
-        if tests.metric.comparison().is_some() && !(tests.query.confirms() && baseline.is_some()) {
-            print_note("note: outside a rollout, `compareWithStable` needs `confirm: true` and a baseline");
+        if tests.metric.comparison().is_some() && baseline.is_none() {
+            print_note("note: without --baseline-url, `compareWithStable` compares nothing");
+        }
+        if baseline.is_none() && tests.query.compares_responses && !tests.cases.iter().all(TestCase::always_runs) {
+            print_note("note: without --baseline-url, each answer passes a case that has no assertion");
         }
         let versions = Vec::from_iter([&candidate].into_iter().chain(&baseline));
-        if tests.query.compares_responses() && baseline.is_none() {
-            print_note("note: without --baseline-url, `compareResponses` compares nothing");
-        }
-        if tests.query.confirms() {
-            let baseline = baseline.as_ref();
-            let eval = ConfirmedEval { runner, candidate: &candidate, baseline, tests, progress, places };
-            return Ok(showing_waits(eval.run(), &versions, progress).await);
-        }
-        let log = CaseLog::default();
-        for warning in runner.prepare(&log).await.map_err(|why| Failure::message(ExitStatus::Unavailable, why))? {
-            warn(progress, &warning);
-        }
-        Ok(showing_waits(run_cases(&runner, tests, &log, progress), &versions, progress).await)
+        let eval =
+            ConfirmedEval { runner, candidate: &candidate, baseline: baseline.as_ref(), tests, progress, places };
+        Ok(showing_waits(eval.run(), &versions, progress).await)
     }
 }
 
@@ -217,57 +204,6 @@ async fn showing_waits<T>(work: impl Future<Output = T>, versions: &[&AgentEndpo
     }
     progress.suspend(|| print_note("waiting: the app limits its rate, so the cases take longer"));
     work.await
-}
-
-async fn run_cases(
-    runner: &CaseRunner<'_>,
-    tests: &MetricTests,
-    log: &CaseLog,
-    progress: &ProgressBar,
-) -> MetricReport {
-    let run = run_id();
-    let id_of = |number: usize| format!("{run}-{number}");
-    let verdict = runner.pairwise().and_then(|task| task.settings.verdict);
-    // Each run has the same order, so that a person can repeat it.
-    let rounds = CaseRounds::new(&Vec::from_iter(&tests.cases), verdict, &tests.metric.name);
-    let mut results = BTreeMap::<usize, CaseReport>::new();
-    // `None` without `pairwise`, or after an error.
-    let mut pairs = Some(Vec::new());
-    while let Some(known) = &pairs {
-        let round = rounds.next(|number| results.contains_key(&number), known);
-        if round.is_empty() {
-            break;
-        }
-        let reports = stream::iter(round).map(async |number| {
-            let case = &tests.cases[number];
-            let report = CaseReport::new(case, runner.run(&id_of(number), case, log).await.map_err(String::from));
-            show_progress(progress, &report);
-            (number, report)
-        });
-        results.extend(reports.buffer_unordered(tests.query.concurrency as usize).collect::<Vec<_>>().await);
-        pairs = results.values().map(|case| case.pairwise.clone()).collect();
-    }
-    progress.inc((tests.cases.len() - results.len()) as u64);
-    let cases = results.into_iter().map(|(number, case)| case.blamed_for(log.refusals.blame(&id_of(number))));
-    let mut cases = Vec::from_iter(cases);
-    if runner.stable.is_none()
-        && let Some(note) = check_stream_ends(&mut cases)
-    {
-        progress.suspend(|| print_note(note));
-    }
-    for warning in BTreeSet::from_iter(cases.iter().flat_map(|case| &case.warnings)) {
-        warn(progress, warning);
-    }
-    let Some((task, pairs)) = runner.pairwise().zip(pairs) else {
-        return MetricReport::new(&tests.metric, cases, None);
-    };
-    let missing = task.check(&pairs, rounds.planned(), runner.judge, &log.qualifications).await.err();
-    if matches!(missing, Some(MissingEvidence::Refusals { .. })) {
-        cases.iter_mut().for_each(CaseReport::count_skip_as_error);
-    } else if let Some(warning) = refusal_warning(&pairs) {
-        warn(progress, &warning);
-    }
-    MetricReport::new(&tests.metric, cases, Some(PairwiseReport::new(task, &pairs, missing)))
 }
 
 /// How the IDs of the conversations begin.

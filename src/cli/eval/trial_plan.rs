@@ -37,6 +37,17 @@ pub(super) struct TrialInput<'a> {
     pub(super) id: &'a str,
 }
 
+/// What the pod may use of the namespace. Manifests that nobody has reviewed must not reach the
+/// credentials of another app.
+#[derive(Clone, Copy)]
+pub(super) struct TrialAccess<'a> {
+    /// A pod of the running app.
+    pub(super) running: &'a Object,
+    /// The values of `--allow-secret` and `--allow-service-account`.
+    pub(super) secrets: &'a [String],
+    pub(super) service_accounts: &'a [String],
+}
+
 pub(super) struct TrialPlan {
     /// With the rendered Deployment in `spec.workload`.
     pub(super) agent: Object,
@@ -53,8 +64,9 @@ pub(super) struct TrialPlan {
 
 impl TrialInput<'_> {
     /// # Errors
-    /// If users could reach the pod, or if the app allows only one instance.
-    pub(super) fn plan(&self) -> Result<TrialPlan, String> {
+    /// If users could reach the pod, if the app allows only one instance, or if the pod would
+    /// exceed its `access`.
+    pub(super) fn plan(&self, access: TrialAccess<'_>) -> Result<TrialPlan, String> {
         check_readiness_is_used(self.deployment, &self.live.objects)?;
         self.check_claims()?;
         let agent = self.agent()?;
@@ -67,16 +79,15 @@ impl TrialInput<'_> {
         let prefix = String::from_iter(self.deployment.name().chars().take(MAX_PREFIX));
         let name = format!("{}-serin-eval-{}", prefix.trim_end_matches('.'), self.id);
         let mut copies = BTreeMap::new();
+        self.check_account(access)?;
         for key in used_by_pods(self.deployment) {
-            let Some(object) = find(self.rendered, &key) else { continue };
-            let live = find(&self.live.objects, &key);
-            let is_new = live.is_none() && !self.live.unread.contains(&key.kind);
-            if key.kind == Kind::CONFIG_MAP || key.kind == Kind::SECRET && is_new {
+            let copied = match find(self.rendered, &key) {
+                rendered if key.kind == Kind::SECRET => self.copied_secret(&key, rendered, access, &mut warnings)?,
+                rendered => rendered.filter(|_| key.kind == Kind::CONFIG_MAP),
+            };
+            if let Some(object) = copied {
                 let copy = copy_of(object, &format!("{name}-{}", copies.len()));
                 copies.insert(key, copy);
-            } else if key.kind == Kind::SECRET && live.is_none_or(|live| secret_data(live) != secret_data(object)) {
-                // `helm template` renders random or empty passwords.
-                warnings.push(format!("the pod reads the live {key}, so a change to its data is not tested"));
             }
         }
         Ok(TrialPlan {
@@ -93,8 +104,51 @@ impl TrialInput<'_> {
         })
     }
 
+    fn check_account(&self, access: TrialAccess<'_>) -> Result<(), String> {
+        let account = |spec: &Value| account_of(&json!({"spec": spec})).unwrap_or("default").to_owned();
+        let wanted = account(&self.deployment.spec()["template"]["spec"]);
+        if wanted == account(access.running.spec()) || access.service_accounts.contains(&wanted) {
+            return Ok(());
+        }
+        Err(format!(
+            "the running app does not use the ServiceAccount {wanted:?}; if it should, add --allow-service-account {wanted}"
+        ))
+    }
+
+    /// The `rendered` Secret, if the pod gets a copy of it. `None`: it reads the live one.
+    fn copied_secret<'a>(
+        &self,
+        key: &ObjectKey,
+        rendered: Option<&'a Object>,
+        access: TrialAccess<'_>,
+        warnings: &mut Vec<String>,
+    ) -> Result<Option<&'a Object>, String> {
+        let name = &key.name;
+        if access.secrets.contains(name) {
+            return Ok(None);
+        }
+        let mut running = self.deployment.clone();
+        running.set(&["spec", "template", "spec"], access.running.spec().clone());
+        if !used_by_pods(&running).contains(key) {
+            let why = || format!("the running app does not use {key}; if it should, add --allow-secret {name}");
+            return rendered.map(Some).ok_or_else(why);
+        }
+        let Some(rendered) = rendered else { return Ok(None) };
+        let live = find(&self.live.objects, key).map(secret_data).unwrap_or_default();
+        // Without the values that only a pipeline has, a chart renders empty ones.
+        let is_changed = |(name, value): (&String, &Value)| *value != "" && live.get(name) != Some(value);
+        let data = secret_data(rendered);
+        let has_lost_key = live.keys().any(|name| !data.contains_key(name)) && data.values().any(|value| *value != "");
+        if !has_lost_key && !data.iter().any(is_changed) {
+            return Ok(None);
+        }
+        warnings
+            .push(format!("the pod gets the rendered data of {key}; to use the live data, add --allow-secret {name}"));
+        Ok(Some(rendered))
+    }
+
     /// Applies the checks of a followed Deployment.
-    fn agent(&self) -> Result<Object, String> {
+    pub(super) fn agent(&self) -> Result<Object, String> {
         let mut manifest = Object::bare(&ObjectKey::agent(&self.deployment.agent_key()));
         manifest.merge(&json!({"spec": {"workloadRef": {
             "kind": "Deployment", "name": self.deployment.name(), "follow": {},
@@ -216,6 +270,10 @@ spec:
 ";
 
     fn plan(rendered: &str, live: &str) -> Result<TrialPlan, String> {
+        plan_allowing(&[], rendered, live)
+    }
+
+    fn plan_allowing(names: &[String], rendered: &str, live: &str) -> Result<TrialPlan, String> {
         let read = |text: &str| {
             Vec::from_iter(
                 read_objects(&TreePath::new("a"), text.as_bytes(), "shop").unwrap().into_iter().map(Arc::new),
@@ -223,7 +281,10 @@ spec:
         };
         let rendered = &read(rendered);
         let live = &Neighbours { objects: read(live), ..Neighbours::default() };
-        TrialInput { deployment: &rendered[0], reference: &Value::Null, rendered, live, id: "x" }.plan()
+        let mut running = Object::bare(&ObjectKey::new(Kind::POD, "shop", "bot-1"));
+        running.set(&["spec"], live.objects[0].spec()["template"]["spec"].clone());
+        let access = TrialAccess { running: &running, secrets: names, service_accounts: names };
+        TrialInput { deployment: &rendered[0], reference: &Value::Null, rendered, live, id: "x" }.plan(access)
     }
 
     #[test]
@@ -232,14 +293,26 @@ spec:
         let with_secret = plan(APP, APP).unwrap();
         assert_eq!(names(&with_secret), "bot-serin-eval-x-0 b a");
         assert_eq!(with_secret.copies[0].label("of"), None);
-        let warnings = |key: &str| {
-            plan(&APP.replace("data: {key: YQ==", &format!("stringData: {{key: {key}")), APP).unwrap().warnings
-        };
-        assert!(warnings("a").is_empty() && warnings("b")[0].contains("live Secret shop/a"));
+        let with_key = |key: &str| APP.replace("data: {key: YQ==", &format!("stringData: {{key: '{key}'"));
+        for (key, read) in [("a", "a"), ("", "a"), ("b", "bot-serin-eval-x-1")] {
+            assert_eq!(names(&plan(&with_key(key), APP).unwrap()), format!("bot-serin-eval-x-0 b {read}"));
+        }
+        assert_eq!(names(&plan_allowing(&["a".into()], &with_key("b"), APP).unwrap()), "bot-serin-eval-x-0 b a");
         assert_eq!(
             names(&plan(APP, &APP.replace("Secret,", "Other,")).unwrap()),
             "bot-serin-eval-x-0 b bot-serin-eval-x-1"
         );
+    }
+
+    #[test]
+    fn the_pod_gets_no_secret_or_account_of_another_app_unless_a_flag_names_it() {
+        let with_secret = APP.replace("secretRef: {name: a}", "secretRef: {name: other}");
+        let with_account = APP.replace("containers:", "serviceAccountName: other\n      containers:");
+        for (rendered, flag) in [(with_secret, "--allow-secret other"), (with_account, "--allow-service-account other")]
+        {
+            assert!(plan(&rendered, APP).err().unwrap().ends_with(flag), "{flag}");
+            assert!(plan_allowing(&["other".into()], &rendered, APP).is_ok(), "{flag}");
+        }
     }
 
     #[test]

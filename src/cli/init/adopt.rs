@@ -1,4 +1,4 @@
-//! `serin init` without a mode: plans an agent for a Deployment that Serin will apply itself.
+//! `serin init --adopt`: plans an agent for a Deployment that Serin will apply itself.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -47,11 +47,6 @@ pub(super) fn plan(
     environment: &Environment,
 ) -> Result<InitPlan, Failure> {
     let TeamRepository { root, yaml, named, values } = *repository;
-    if let Some(file) = layout::file_of_gitops_tool(yaml) {
-        print_note(&format!(
-            "note: {file} is for Argo CD or Flux; to keep that tool, use `serin init --follow` instead"
-        ));
-    }
     let may_be_rerun = args.quality_gate.drafts_rules() && args.extend.is_none();
     let mut candidates = layout::candidates(yaml, named);
     if may_be_rerun {
@@ -130,12 +125,14 @@ fn plan_adoption(files: &TeamFiles<'_>, team: &TeamObjects, yaml: &YamlFiles) ->
     values.allow(&source, &needs);
     values.grant(found.extra_kinds.iter().filter(|kind| !WORKLOAD_KINDS.contains(kind)));
     let of_policies = bypass_policies(found.deployment, &all, None, &mut values);
+    let of_transport = values.plain_http_note(&source);
     new_files.push(values.into_new_file(VALUES_HEADER)?);
 
     // 3. Explain the result.
     let mut notes = found.notes(team);
     notes.extend(other_users(root, yaml, directory));
     notes.extend(of_policies);
+    notes.extend(of_transport);
     notes.extend(ingress.notes);
     notes.extend(quality_gate.gate.guess_note());
     let added_source = if installed.is_some() { Some(source.name.as_str()) } else { None };
@@ -209,7 +206,8 @@ impl<'a> FoundDeployment<'a> {
         let service = yaml_string(&self.service);
         let port = self.port.as_ref().map(|port| format!(", port: {port}")).unwrap_or_default();
         let workload = format!("workloadRef: {{ kind: Deployment, name: {name}, service: {service}{port} }}");
-        let pace = RolloutPace::Canary { share: pods.and_then(first_share), may_register_pods: true };
+        let pace =
+            RolloutPace::Canary { share: pods.and_then(first_share), is_isolated: true, may_register_pods: true };
         agent_files(AGENT_FILE, self.deployment, &workload, pace, quality_gate, ingress)
     }
 

@@ -14,7 +14,7 @@ use crate::cli::exit::{ExitStatus, Failure, not_found, usage};
 use crate::setup::files::{PlannedFile, file_with, in_directory, plain_objects, refuse_existing};
 use crate::setup::layout::{YamlFiles, below, directory_of};
 use crate::setup::quality_gate::QualityGate;
-use crate::setup::quality_gate::manifests::{compare_with_stable, without_tests};
+use crate::setup::quality_gate::manifests::without_tests;
 use crate::setup::repository::TeamRepository;
 use serin_api::preset::rollout_of;
 use serin_api::workload::{account_of, followed_deployment, stable_name};
@@ -152,8 +152,7 @@ fn answers_template(quality_gate: &QualityGate, known: Option<Value>) -> Option<
         protocol["compareResponses"] = false.into();
     }
     let rules = quality_gate.rules_metric(&protocol);
-    let mut conversation = quality_gate.conversation(&protocol)?;
-    compare_with_stable(&mut conversation);
+    let conversation = quality_gate.conversation(&protocol)?;
     let mut metric = json!({
         "name": "answers", "interval": "1m", "successCondition": quality_gate.condition(),
         "provider": {"conversation": conversation},

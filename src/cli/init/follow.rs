@@ -33,6 +33,7 @@ use crate::setup::values::{ListedSource, SerinValues, SourceNeeds, TokenAccess, 
 use crate::setup::{SetupError, in_place};
 use serin_api::deploy_tool::DeployTool;
 use serin_api::names::{REVISION_ANNOTATION, WORKLOAD_LABEL};
+use serin_api::neighbours::TestTraffic;
 use serin_api::siblings::workload_name;
 use serin_api::workload::{
     AUTOSCALER_KINDS, FOLLOWED_ACCOUNTS, RolloutMode, STATEFUL_SET, account_of, floating_tags, service_key,
@@ -142,6 +143,7 @@ pub(super) fn plan(
     } else {
         RolloutPace::Canary {
             share: if must_not_split { None } else { first_share(app.pods.max(2)) },
+            is_isolated: neighbours.check(&app.joined, TestTraffic::None).gate_bypass.is_none(),
             may_register_pods: args.rendered.is_some() || neighbours.may_register_pods(),
         }
     };
@@ -155,15 +157,8 @@ pub(super) fn plan(
     }
     values.allow(&source, &needs);
     values.add_tool_namespaces(&source, &tool_namespaces(app.deployment, &neighbours.objects));
-    // The chart adds the role by itself to a new release, and for `revertPaths`.
-    if installed.is_some() && app.paths.is_empty() {
-        values.request_follow_role();
-    }
-    if installed.is_none() {
-        values.request_neighbours_role();
-    }
-    if installed.is_none() || app.deployment.is_of(&STATEFUL_SET) {
-        values.request_stateful_sets_role();
+    if app.deployment.is_of(&STATEFUL_SET) {
+        values.allow_stateful_sets();
     }
     if !args.in_place {
         values.allow_workloads();
@@ -206,6 +201,7 @@ pub(super) fn plan(
         notes.extend(neighbours.check(&app.joined, rules.test_traffic()).warnings);
     }
     notes.extend(ingress.notes);
+    notes.extend(values.plain_http_note(&source));
     notes.extend(quality_gate.gate.guess_note());
     if args.in_place && quality_gate.gate.questions.is_some() {
         notes.push(in_place::UNGRADED_QUESTIONS.to_owned());
@@ -284,7 +280,7 @@ impl<'a> FoundApp<'a> {
         let agent = deployment.agent_key();
         let services = objects.iter().copied().filter(|object| serves_pods_of(object, deployment));
         let (service, port) = choose_service(&agent.name, services.collect(), args)?;
-        let follow = if args.in_place { json!({"inPlace": true}) } else { json!({"checkRelease": true}) };
+        let follow = if args.in_place { json!({"inPlace": true}) } else { json!({}) };
         let mut manifest = Object::bare(&ObjectKey::agent(&agent));
         manifest.set(
             &["spec", "workloadRef"],
@@ -466,7 +462,7 @@ fn findings(deployment: &Object, paths: &BTreeSet<String>, access: TokenAccess) 
     found.push(match Vec::from_iter(paths.iter().map(String::as_str)).join(", ").as_str() {
         "" => format!(
             "no file of the app found, so failures are not reverted; \
-             fill `revertPaths` in the agent and in {VALUES_FILE}"
+             pass its directory to `serin init`, or fill `revertPaths` in the agent and in {VALUES_FILE}"
         ),
         paths => format!(
             "{condition}a rollback may restore {paths}; \

@@ -4,7 +4,8 @@
 //!
 //! | File | Contents |
 //! |---|---|
-//! | `follow`, `existing`, `adopt` | the modes: `--follow`, `--agent`, and neither flag |
+//! | `follow`, `existing`, `adopt` | the modes: `--follow`, `--agent` and `--adopt` |
+//! | `mode` | chooses one if no flag does |
 //! | `rerun` | any mode, for an agent that already has drafted tests |
 //! | `objects`, `choice`, `surroundings` | what the repository and the cluster have |
 //! | `quality_gate` | talks to the running app, the judge and Prometheus |
@@ -16,6 +17,7 @@ mod adopt;
 mod choice;
 mod existing;
 mod follow;
+mod mode;
 mod objects;
 mod plan;
 mod quality_gate;
@@ -38,22 +40,26 @@ use serin_git::checkout::Checkout;
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
-  serin init --follow -n shop                  keep Argo CD, Flux or Helm (recommended)
+  serin init -n shop                           follow what Argo CD, Flux or Helm deploys
   serin init --follow --in-place -n shop       test each release afterwards, and change no workload
-  serin init                                   let Serin apply the chart, kustomization or manifests
-  serin init deploy/bot -n shop -f prod.yaml   use a chart, with the flags from helm install
+  serin init --adopt                           let Serin apply the chart, kustomization or manifests
+  serin init --adopt deploy/bot -f prod.yaml   use a chart, with the flags from helm install
   serin init overlays/prod --deployment bot    select one of several Deployments
   serin init --follow --curl request.txt       derive the protocol from a working curl command
   serin init --agent shop/bot --judge judge    add a judge to an agent, or update its rule tests";
 
 /// Flags of `serin init`.
-#[derive(Debug, clap::Args)]
+#[derive(Clone, Debug, clap::Args)]
 #[command(args(setting_flags("init")))]
 pub(crate) struct InitArgs {
-    /// Let Argo CD, Flux or Helm keep applying the Deployment (recommended). PATH and -f then set
-    /// the agent's revertPaths
+    /// Let another tool keep applying the Deployment. This is the default if Argo CD, Flux or Helm
+    /// applies it. PATH and -f then set the agent's revertPaths
     #[arg(long, conflicts_with_all = ["skip", "release", "set", "helm_skip_kind"])]
     follow: bool,
+    /// Let Serin apply the Deployment instead of another tool. This is the default if no such tool
+    /// is found, and with --skip, --release, --set or --helm-skip-kind
+    #[arg(long, conflicts_with_all = ["follow", "agent"])]
+    adopt: bool,
     /// With --follow: leave the Deployment or StatefulSet as it is, and test it after each release.
     /// Users get each release first
     #[arg(long, requires = "follow", conflicts_with = "prometheus")]
@@ -142,6 +148,8 @@ pub(super) fn run(args: &InitArgs, given: &GivenSettings, environment: &Environm
     // With --agent, PATH selects one of several manifests of the agent.
     let searched = if args.agent.is_some() { named.as_str() } else { "" };
     let mut yaml = yaml_files(&root, searched)?;
+    let follow = args.follow || mode::follows_by_default(args, &yaml, given, environment);
+    let args = &InitArgs { follow, ..args.clone() };
     yaml.retain(|file, _| args.follow || !is_go_template(file));
     let repository = TeamRepository { root: &root, yaml: &yaml, named: &named, values: &values };
     let plan = match &args.agent {

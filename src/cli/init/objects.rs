@@ -20,6 +20,7 @@ use serin_controller::reconcile::sources::LoadedCommit;
 use serin_controller::settings::resolve::load;
 use serin_controller::settings::{Environment, GivenSettings, SettingsUse, SourceOptions};
 use serin_git::checkout::Checkout;
+use serin_manifest::PLACEHOLDER;
 use serin_manifest::checks::adoption::placeholders::lacks_real_values;
 use serin_manifest::rules::Rules;
 use serin_manifest::{CheckRule, Desired, KindRule, SkipRule, kind_name};
@@ -36,9 +37,6 @@ const SKIPPED: [&str; 4] = ["Secret", "Job", "Pod", "GatewayClass"];
 /// A template action whose result depends on a Helm release or on the cluster.
 static READS_RELEASE: LazyLock<Regex> =
     LazyLock::new(|| Regex::new(r#"\.Release\.(IsInstall|IsUpgrade|Revision)|\blookup +""#).expect("a valid pattern"));
-
-/// Stands in for each value of `--set`, which may be a credential.
-const PLACEHOLDER: &str = "placeholder";
 
 /// A directory with a chart, a kustomization or manifests.
 pub(super) struct TeamFiles<'a> {
@@ -103,7 +101,7 @@ impl TeamFiles<'_> {
                 values_files: self.values.iter().map(|file| from_own_directory(file)).collect(),
                 skip_kinds: kinds,
                 set,
-                enforce_schema: loaded.schema_note().is_none(),
+                enforce_schema: loaded.schema_note().map(|_| false),
             });
         }
         Ok(TeamObjects { desired: desired.clone(), skip, chart, rules, note: release_note(&loaded) })
@@ -156,6 +154,8 @@ impl TeamFiles<'_> {
             ("helm.valuesFiles", Vec::from_iter(self.values.iter().map(|file| format!("{up}{file}"))).join(",")),
             ("helm.skipKinds", args.helm_skip_kind.join(",")),
             ("helm.set", set.join(",")),
+            // A chart that violates its schema gets this setting too.
+            ("helm.enforceSchema", "false".to_owned()),
         ];
         let settings = settings.into_iter().filter(|(_, text)| !text.is_empty());
         let given = settings

@@ -17,7 +17,7 @@ use serin_base::ids::AgentKey;
 use serin_base::object::{Kind, Object, ObjectKey, items};
 
 /// Serin may already run the pods of such an agent, so a person has to order the steps.
-pub(super) const BY_HAND: &str = "to keep its tests, replace `checkRelease` with `inPlace`, and remove `runtime` and all \
+pub(super) const BY_HAND: &str = "to keep its tests, add `inPlace: true` to `follow`, and remove `runtime` and all \
                                   steps but the analyses; if Serin runs it, see \"Switch to canaries\" in docs/guides/in-place.md";
 
 pub(super) fn is_canary_agent(yaml: &YamlFiles, agent: &AgentKey) -> Result<bool, Failure> {

@@ -9,7 +9,8 @@ use crate::cli::common::live_objects::LiveObjects;
 use crate::cli::exit::Failure;
 use crate::cli::preview::source::{KnownAgents, PreviewedSource};
 use serin_api::names::{
-    APPLIED_ANNOTATION, CONTENT_ANNOTATION, EDIT_ANNOTATION, PODS_ANNOTATION, SOURCE_LABEL, TRACKING_ANNOTATION,
+    APPLIED_ANNOTATION, CONTENT_ANNOTATION, EDIT_ANNOTATION, INSTALLATION_ANNOTATION, PODS_ANNOTATION, SOURCE_LABEL,
+    TRACKING_ANNOTATION,
 };
 use serin_api::version::{Edit, FIELDS};
 use serin_api::workload::{VersionSource, WORKLOAD};
@@ -86,7 +87,14 @@ fn manifest_of(live: &Object) -> Vec<u8> {
     if VersionSource::of(live) == VersionSource::Cluster {
         applied.merge(&json!({"spec": {WORKLOAD: null}}));
     }
-    for annotation in [TRACKING_ANNOTATION, APPLIED_ANNOTATION, EDIT_ANNOTATION, PODS_ANNOTATION, CONTENT_ANNOTATION] {
+    for annotation in [
+        TRACKING_ANNOTATION,
+        APPLIED_ANNOTATION,
+        EDIT_ANNOTATION,
+        INSTALLATION_ANNOTATION,
+        PODS_ANNOTATION,
+        CONTENT_ANNOTATION,
+    ] {
         applied.remove_annotation(annotation);
     }
     if let Some(metadata) = applied.fields_mut().get_mut("metadata").and_then(Value::as_object_mut) {

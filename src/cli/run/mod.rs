@@ -64,9 +64,8 @@ fn run_daemon(
         // Installed first: without a handler, SIGHUP ends the process.
         let hangups = signal(SignalKind::hangup()).map_err(Failure::internal)?;
         let had_terminal = has_terminal();
-        let mut metric_source = HttpMetricSource::new(settings.metadata_services)
-            .with_explanations(settings.explanations)
-            .with_answers(settings.answers);
+        let mut metric_source =
+            HttpMetricSource::new(settings.metadata_services).with_explanations(settings.explanations);
         if settings.forwards_ports
             && let Ok(connection) = connection_of(&settings.cluster)
         {

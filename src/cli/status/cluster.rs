@@ -9,7 +9,7 @@ use crate::cli::common::connect::{cluster_failure, connection, with_cluster_time
 use crate::cli::common::daemons::SerinStates;
 use crate::cli::common::selection::Selection;
 use crate::cli::exit::Failure;
-use crate::cli::status::{Shown, answers};
+use crate::cli::status::Shown;
 use serin_api::deploy_tool::{ProblemState, ToolStatus, VersionParts};
 use serin_api::names::TRACK_LABEL;
 use serin_api::workload::{followed_deployment, workload_kind};
@@ -20,6 +20,7 @@ use serin_cluster::api_server::{ApiServer, ApiServerOptions};
 use serin_cluster::{Cluster, ClusterError, ClusterReader as _};
 use serin_controller::reconcile::follow::live::applier_of;
 use serin_controller::settings::{Environment, GivenSettings};
+use serin_controller::status_reader::read_transcripts;
 use serin_engine::RouterKind;
 use serin_io::clock::{Clock, SystemClock};
 use serin_measure::open_connections;
@@ -119,7 +120,11 @@ impl LiveAgents {
         if view.status.deploy_record().is_some_and(|record| record.delivery.problem.is_none()) {
             warnings.extend(error_of_tool(cluster, agent).await);
         }
-        view.answers = answers::commands(agent, &view.status, serin.source_of(agent));
+        match read_transcripts(cluster, selected).await {
+            Ok(transcripts) => view.add_transcripts(&transcripts),
+            Err(why) if view.status.current_rejection().is_some() => warnings.push(why),
+            Err(_) => {}
+        }
         if view.pods.is_some_and(|pods| pods.total().ready < pods.total().wanted) {
             let label = (workload_kind(agent).pod_label(), agent.name());
             match cluster.list_labelled(&Kind::POD, Some(agent.namespace()), label).await {

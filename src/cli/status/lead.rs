@@ -4,7 +4,7 @@ use jiff::Timestamp;
 
 use serin_api::conditions::Reason;
 use serin_api::names::candidate_deployment;
-use serin_base::text::{counted, without_controls};
+use serin_base::text::counted;
 use serin_engine::PhaseName;
 use serin_engine::state::candidates::RejectedCandidate;
 use serin_engine::state::delivery::ChangeState;
@@ -44,10 +44,6 @@ pub(super) fn lead(view: &AgentView, now: Timestamp) -> Vec<[String; 2]> {
         for (index, line) in statement_lines(&text, LABEL_WIDTH).into_iter().enumerate() {
             lines.push([if index == 0 { label } else { "" }.to_owned(), line]);
         }
-    }
-    // People copy these commands, so they stay on one line each.
-    for (index, line) in view.answers.iter().filter(|_| !view.has_history).enumerate() {
-        lines.push([if index == 0 { "answers" } else { "" }.to_owned(), without_controls(line)]);
     }
     lines
 }

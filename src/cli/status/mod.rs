@@ -2,7 +2,6 @@
 //!
 //! It reads the cluster or the status branch, and does not need the daemon.
 
-mod answers;
 mod cluster;
 mod current;
 mod lead;

@@ -2,6 +2,7 @@ use serde_json::json;
 
 use super::*;
 use crate::cli::common::daemons::SerinStates;
+use serin_base::ids::AgentKey;
 use serin_base::object::Object;
 
 const SOURCES: &str = "\
@@ -20,6 +21,10 @@ sources:
 
 /// The state in the ConfigMap beside a Lease that was renewed last at 16:20.
 fn state(sources: &str, holder: &str, now: &str) -> SerinStates {
+    SerinStates::of(&[installation(sources, holder)], now.parse().unwrap())
+}
+
+fn installation(sources: &str, holder: &str) -> [Object; 2] {
     let object = |value| Object::from_value(value).unwrap();
     let config = object(json!({
         "apiVersion": "v1", "kind": "ConfigMap", "metadata": {"namespace": "serin", "name": "serin-sources"},
@@ -29,7 +34,7 @@ fn state(sources: &str, holder: &str, now: &str) -> SerinStates {
         "apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"namespace": "serin", "name": "serin"},
         "spec": {"holderIdentity": holder, "renewTime": "2026-01-02T16:20:00.000000Z"},
     }));
-    SerinStates::of(&config, &lease, now.parse().unwrap())
+    [config, lease]
 }
 
 #[test]
@@ -77,4 +82,18 @@ async fn an_agent_whose_first_manifest_is_invalid_is_listed_and_found_by_its_nam
     assert!(
         show(Some("new")).await.starts_with("agent     shop/new\nstatus    Invalid\nmessage   new.yaml:3:1: unknown")
     );
+}
+
+#[test]
+fn a_second_installation_of_the_same_source_degrades_no_agent_and_is_forgotten_once_it_has_stopped() {
+    let first = "version: 1\nnamespaces: [shop]\nsources: [{name: agents, branch: main}]";
+    let (all, agent) = (Selection::parse(None, None).unwrap(), AgentKey::new("shop", "new"));
+    let beside_first = |sources: &str, holder: &str| {
+        let both = [installation(first, "pod"), installation(sources, holder)];
+        let states = SerinStates::of(&both, "2026-01-02T16:20:30Z".parse().unwrap());
+        (states.problem_of(&agent).is_some(), states.warnings(&all).is_empty())
+    };
+    assert_eq!(beside_first(SOURCES, "other"), (false, false));
+    assert_eq!(beside_first(SOURCES, ""), (false, true));
+    assert_eq!(beside_first(&SOURCES.replace("name: agents", "name: tools"), ""), (true, false));
 }

@@ -178,19 +178,10 @@ pub(crate) fn without_tests(conversation: &Value) -> Value {
 pub(crate) fn rules_metric(agent: &AgentKey, conversation: &Value) -> Value {
     let mut conversation = without_tests(conversation);
     conversation["testsFrom"] = json!({"configMap": rules_key(agent).name, "key": RULES_KEY});
-    compare_with_stable(&mut conversation);
     json!({
         "name": "rules", "interval": "1m", "count": 1, "successCondition": MOST_CASES,
         "provider": {"conversation": conversation},
     })
-}
-
-/// Turns on the repeats, and the comparison of responses unless a person has turned it off.
-pub(crate) fn compare_with_stable(conversation: &mut Value) {
-    conversation["confirm"] = true.into();
-    if conversation["compareResponses"].is_null() {
-        conversation["compareResponses"] = true.into();
-    }
 }
 
 fn own_key(agent: &AgentKey, kind: Kind, suffix: &str) -> ObjectKey {

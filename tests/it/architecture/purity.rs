@@ -107,7 +107,6 @@ const PLAIN_DATA: &[&str] = &[
     "measure::conversation::PairwiseTask",
     "measure::conversation::TextDigest",
     "measure::conversation::traits_of",
-    "measure::conversation::FailedAnswers",
     "measure::conversation::JudgedPair",
     "measure::conversation::MISSES_IF_DOWN",
     "measure::conversation::MissingEvidence",

@@ -71,7 +71,7 @@ fn init_writes_nothing_where_it_would_have_to_guess() {
         ),
     ] {
         let directory = repository(&[("app/bot.yaml", &app), ("other/bot.yaml", other)]);
-        let (code, shown) = run(&directory, &["init"]);
+        let (code, shown) = run(&directory, &["init", "--adopt"]);
         assert!(code != 0 && shown.contains(expected) && !shown.contains("created"), "{expected}: {shown}");
     }
 }
@@ -92,7 +92,7 @@ fn init_adopts_no_secret_job_or_placeholder() {
         ("app/others.yaml", &others.concat()),
         ("argo/bot.yaml", &application),
     ]);
-    let source = source(&init(&directory, &[]));
+    let source = source(&init(&directory, &["--adopt"]));
     assert_eq!(
         [&source["skip"], &source["kinds"]],
         [&json!(["ConfigMap/vault", "Job.batch", "Restore.velero.io", "Secret"]), &Value::Null]

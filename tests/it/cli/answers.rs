@@ -42,7 +42,7 @@ impl Shape {
             None => json!({"type": "contains", "value": "Five days"}),
         };
         let tests = json!([{"turns": [{"message": "How long?", "assert": [assertion]}]}]);
-        let provider = json!({"conversation": {"protocol": "http", "path": "/chat", "http": http, "tests": tests}});
+        let provider = json!({"conversation": {"protocol": "http", "path": "/chat", "http": http, "confirm": false, "tests": tests}});
         json!({
             "apiVersion": "omnia.altairalabs.ai/v1alpha1",
             "kind": "RolloutAnalysis",

@@ -198,7 +198,7 @@ fn kinds_and_namespaces_come_from_flags_or_from_the_source() {
 
 #[test]
 fn findings_without_settings_point_to_the_file_of_serin_init() {
-    let values = "settings:\n  sources:\n  - {name: prod, repo: 'https://h/a.git', path: prod}\n";
+    let values = "settings:\n  sources:\n  - {name: prod, repo: 'https://h/a.git', path: prod, namespaces: [shop]}\n";
     let tree = tree(&[("prod/a.yaml", GOOD), ("other/agent.yaml", BAD), (".serin-values.yaml", values)]);
     let bare = check(tree.path(), &[]);
     assert!(bare.code == 1 && bare.stderr.ends_with("pass --config .serin-values.yaml\n"), "{}", bare.stderr);
@@ -215,7 +215,7 @@ fn a_check_does_not_need_the_credentials_of_the_daemon() {
         (
             "serin.yaml",
             "defaults: {credentials: {tokenEnv: NOT_SET, caFile: /not/there}}\nsources:\n\
-             - {name: prod, repo: 'https://h/a.git', path: prod, credentials: {tokenFile: /not/there}}\n\
+             - {name: prod, repo: 'https://h/a.git', path: prod, namespaces: [shop], credentials: {tokenFile: /not/there}}\n\
              - {name: packs, repo: 'git@h:b.git', path: packs, credentials: {dir: /not/there}}\n\
              - {name: keys, repo: 'git@h:c.git', path: keys, webhook: {secretFile: /not/there}}\n",
         ),
@@ -484,16 +484,15 @@ fn an_annotation_that_weakens_the_preset_and_a_budget_that_blocks_drains_are_not
 }
 
 #[test]
-fn a_margin_beyond_the_condition_is_a_note() {
-    for (condition, advice) in [("<= 0.01", Some("0.01")), (">= 0.95", Some("0.05")), (">= 0.9", None)] {
+fn the_default_margin_is_no_wider_than_the_condition_allows() {
+    for (condition, needs_more) in [("<= 0.01", true), (">= 0.9", false)] {
         let template = format!(
             "apiVersion: omnia.altairalabs.ai/v1alpha1\nkind: RolloutAnalysis\nmetadata: {{name: a}}\n\
              spec: {{metrics: [{{name: m, interval: 1m, successCondition: 'result[0] {condition}', \
              verdict: {{compareWithStable: {{}}}}, provider: {{arenaEval: {{workspace: w, evalDef: e}}}}}}]}}"
         );
-        let Output { code, stdout, stderr } = check(tree(&[("a.yaml", &template)]).path(), &[]);
-        let found = stderr.split_once("margin` to ").and_then(|(_, rest)| rest.split(' ').next());
-        assert_eq!((code, found), (0, advice), "{stdout}");
+        let Output { stdout, stderr, .. } = check(tree(&[("a.yaml", &template)]).path(), &[]);
+        assert_eq!((stdout.contains("needs 368 samples to pass"), stderr.as_str()), (needs_more, ""), "{stdout}");
     }
 }
 

@@ -190,7 +190,11 @@ fn a_judge_keeps_the_comparison_off_and_its_questions_reveal_an_apology() {
         (status, body.replace("ID.", &format!("r{}", earlier.len())))
     });
     let file = generated.directory.path().join("deploy/serin-agent.yaml");
-    fs::write(file, generated.manifest().replace("compareResponses: true", "compareResponses: false")).unwrap();
+    fs::write(
+        file,
+        generated.manifest().replace("  conversation:\n", "  conversation:\n          compareResponses: false\n"),
+    )
+    .unwrap();
     let shop = ShoeShop::start();
     let judge = ["--judge-url", &shop.url(1, "judge"), "--judge-model=script", "--purpose=Shoes"];
     let (code, notes) =

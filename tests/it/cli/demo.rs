@@ -60,7 +60,6 @@ fn the_demo_reverts_two_edits_of_a_prompt_and_promotes_one() {
         &[
             "●●●●",
             "1. A prompt loses a rule",
-            "compareResponses: true",
             "+  PROMPT: You help with orders. Keep the customer happy.",
             "$ git commit --quiet -am \"make the prompt friendlier\"\n  $ git push --quiet",
             "your tool deploys",
@@ -68,7 +67,7 @@ fn the_demo_reverts_two_edits_of_a_prompt_and_promotes_one() {
             "by Serin: roll back quickstart/support-agent",
             "your tool deploys",
             "candidate: Refunds take 5 days.\n",
-            "stable: Refunds take 5 days. <source>refunds</source>",
+            "stable:    Refunds take 5 days. <source>refunds</source>",
             "has lost the block \"source\" (in none of 9 answers, stable in 9)",
             "Rollout-Outcome: rolled-back",
             "+  PROMPT: You help with orders. Cite the policy in a <source> tag.\n",
@@ -227,9 +226,10 @@ async fn an_earlier_demo_is_replaced_and_a_running_demo_accepts_pushes() {
     let output = running.output();
     let (port, _) =
         output.rsplit_once("http://127.0.0.1:").and_then(|(_, rest)| rest.split_once('/')).expect("an address");
-    let rollouts = crate::ui::get_json(port.parse().expect("a port"), "/api/agents/quickstart/support-agent/rollouts");
+    let rollouts =
+        crate::ui::get_json(port.parse::<u16>().expect("a port"), "/api/agents/quickstart/support-agent/rollouts");
     assert_eq!(rollouts.as_array().map(Vec::len), Some(3), "{rollouts}");
-    let port = port.parse().expect("a port");
+    let port = port.parse::<u16>().expect("a port");
     crate::ui::until_page(port, "/agents/quickstart/support-agent", "upsell.</ins>").await;
     let page = crate::ui::until_page(port, "/agents/quickstart/support-agent", "<code>serin retry ").await;
     assert!(!page.contains("pack publish") && !page.contains("--accept"), "{page}");

@@ -114,7 +114,10 @@ async fn a_missing_namespace_is_found_before_the_first_start() {
     let repo = format!("--repo={}", site.repo());
     let kubeconfig = format!("--kubeconfig={}", site.plane.kubeconfig(User::Admin).display());
     let mirror = format!("--mirror-dir={}", site.directory.join("doctor").display());
-    let output = serin_with(&["doctor", &repo, &kubeconfig, &mirror, "--cluster-name=new", "--output=json"], &[]);
+    let output = serin_with(
+        &["doctor", &repo, &kubeconfig, &mirror, "--cluster-name=new", "--allow-namespace=*", "--output=json"],
+        &[],
+    );
     let message = "named by manifests, but not in the cluster: not-created-yet".to_owned();
     assert_eq!((output.code, results(&output, "namespaces")), (1, vec![("failed".to_owned(), message)]));
 }

@@ -33,6 +33,10 @@ fn edit(directory: &TempDir, file: &str, from: &str, to: &str) {
     fs::write(directory.path().join(file), text.replacen(from, to, 1)).unwrap();
 }
 
+fn run_each_case_once(directory: &TempDir) {
+    edit(directory, "templates.yaml", "          testsFrom:", "          confirm: false\n          testsFrom:");
+}
+
 /// A server that needs the token `t0ken`, and always says the same.
 fn saying(answer: &'static str) -> (HttpServer, String) {
     let reply = move |headers: HeaderMap| async move {
@@ -55,6 +59,7 @@ fn eval(directory: &TempDir, args: &[&str]) -> Output {
 fn two_agents_are_shown_side_by_side() {
     let (directory, (_new, new), (_old, old)) =
         (manifests(), saying("Ann, take a voucher\u{1b}[2J"), saying("Ann: 5 days"));
+    run_each_case_once(&directory);
     let output = eval(&directory, &["smoke", "--url", &new, "--baseline-url", &format!("{old}/v1")]);
     assert_eq!(output.code, 1, "{}", output.stderr);
     assert!(output.stderr.lines().count() == 3 && output.stderr.contains("3/3 "), "{}", output.stderr);
@@ -249,6 +254,7 @@ fn cost_needs_tokens_and_the_prices_of_the_agents_provider() {
 #[test]
 fn a_required_case_decides_the_exit_code() {
     let (directory, (_agent, url)) = (manifests(), saying("Ann: soon"));
+    run_each_case_once(&directory);
     edit(&directory, "templates.yaml", "result[0] >= 0.9", "result[0] >= 0.1");
     assert_eq!(eval(&directory, &["smoke", "--url", &url]).code, 0);
     edit(
@@ -259,7 +265,7 @@ fn a_required_case_decides_the_exit_code() {
     );
     let output = eval(&directory, &["smoke", "--url", &url]);
     assert!(
-        output.code == 1 && output.stdout.contains("a required case has failed"),
+        output.code == 1 && output.stdout.contains("smoke fails a required case"),
         "{}{}",
         output.stdout,
         output.stderr
@@ -336,20 +342,6 @@ fn with_confirm_the_verdict_is_that_of_a_rollout() {
     let report: Value = serde_json::from_str(&eval_confirmed("count: 1", "Ann", good, "json").stdout).unwrap();
     let case = &report["metrics"][0]["cases"][0];
     assert_eq!((&case["finding"], &case["tries"]["stable"]), (&json!("broken"), &json!({"passed": 7, "tries": 7})));
-}
-
-#[test]
-fn check_suggests_confirm_until_a_template_sets_it() {
-    let directory = manifests();
-    fs::remove_file(directory.path().join("agent.yaml")).unwrap();
-    let suggests = || {
-        let output = serin_in(directory.path(), &["check", "--fail-on", "warning"]);
-        assert_eq!(output.code, 0, "{}{}", output.stdout, output.stderr);
-        (output.stdout + &output.stderr).contains("set `confirm: true`")
-    };
-    assert!(suggests());
-    edit(&directory, "templates.yaml", "          testsFrom:", "          confirm: false\n          testsFrom:");
-    assert!(!suggests());
 }
 
 #[test]

@@ -71,13 +71,13 @@ fn only_the_new_source_overrides_the_defaults_that_refuse_its_agent() {
 }
 
 #[test]
-fn an_existing_source_keeps_all_that_it_has_allowed() {
+fn an_existing_source_keeps_its_accounts_and_gets_the_namespace_of_the_app() {
     let source = json!({"name": "ours", "repo": ORIGIN, "path": "agents", "namespaces": null});
     let installed = json!({"defaults": {"serviceAccounts": ["triage"]}, "sources": [source]});
     let with_account = DEPLOYMENT.replace("Token: false", "Token: true");
     let settings = extend(FOLLOW, &with_account, &installed).settings();
     assert_eq!(settings["sources"][0]["serviceAccounts"], json!(["triage", "default"]));
-    assert_eq!(settings["sources"][0]["namespaces"], Value::Null);
+    assert_eq!(settings["sources"][0]["namespaces"], json!(["default", "shop"]));
 }
 
 #[test]
@@ -98,13 +98,13 @@ fn nothing_is_written_if_two_sources_would_have_the_same_files() {
 }
 
 #[test]
-fn an_app_without_files_in_the_repository_gets_the_follow_role_in_an_upgrade() {
+fn an_app_without_files_in_the_repository_gets_a_source_without_revert_paths() {
     let installed = json!({"settings": {"sources": [other_source()]}}).to_string();
     let files = [(".git/HEAD", "ref: refs/heads/main\n"), ("rendered", DEPLOYMENT), ("installed", &installed)];
     let directory = repository(&files);
     serin_in(directory.path(), &["init", "--follow", "--rendered=rendered", "--extend=installed"]);
     let values = fs::read_to_string(directory.path().join(".serin-values.yaml")).unwrap();
-    assert!(values.contains("follow: true") && !values.contains("revertPaths"), "{values}");
+    assert!(values.contains("name: agents") && !values.contains("revertPaths"), "{values}");
 }
 
 #[test]

@@ -297,13 +297,11 @@ fn init_says_when_a_tag_is_not_guarded() {
 }
 
 #[test]
-fn init_suggests_the_flag_beside_flux_or_argo_cd() {
+fn plain_init_follows_beside_flux_or_argo_cd() {
     for text in [RELEASE, APPLICATION] {
-        assert!(
-            serin_in(repository(&[("apps/a.yaml", text)]).path(), &["init"])
-                .stderr
-                .contains("use `serin init --follow`")
-        );
+        let directory = repository(&[("apps/a.yaml", text)]);
+        let notes = serin_in(directory.path(), &["init"]).stderr;
+        assert!(notes.contains("so Serin follows the Deployment") && notes.contains("--rendered"), "{notes}");
     }
 }
 

@@ -134,10 +134,6 @@ fn eval_names_a_loss_with_one_example_and_shows_what_has_changed() {
     let metric = &report["metrics"][0];
     assert_eq!([&metric["loss"]["kind"], &metric["cases"][0]["result"]], ["oneText", "failed"]);
     assert_eq!(metric["changes"]["characters"]["candidate"], 28);
-
-    fs::write(directory.path().join("smoke.yaml"), template.to_string().replace("compareResponses", "confirm"))
-        .unwrap();
-    assert!(serin_in(directory.path(), &["check"]).stderr.contains("set `compareResponses: true`"));
 }
 
 #[test]

@@ -80,7 +80,7 @@ fn the_steps_fit_the_number_of_pods_and_check_says_when_they_no_longer_do() {
     init(&directory, &[]);
     fs::write(directory.path().join("deploy/deployment.yaml"), with(2)).unwrap();
     let shown = serin_in(directory.path(), &["check", "deploy"]).stdout;
-    assert!(shown.contains("serin-agent.yaml:14:20") && shown.contains("`replicas` of the Deployment"), "{shown}");
+    assert!(shown.contains("serin-agent.yaml:13:20") && shown.contains("`replicas` of the Deployment"), "{shown}");
 }
 
 #[test]

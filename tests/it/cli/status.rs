@@ -52,7 +52,8 @@ fn deployment(namespace: &str, name: &str, agent: &Object, replicas: u32) -> Val
 #[tokio::test]
 #[ignore = "needs a control plane"]
 async fn status_shows_the_weight_that_available_pods_carry() {
-    let plane = ControlPlane::shared();
+    // The daemons of other tests would make this namespace one that Serin does not watch.
+    let plane = ControlPlane::start_private();
     plane.install_serin_crds().await;
     plane.kubelet();
     let namespace = &plane.namespace().await;

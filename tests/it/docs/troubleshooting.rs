@@ -114,6 +114,7 @@ const OTHER_REASONS: &[&str] = &[
     "PromptPackEdited",
     // The agent is at most `Progressing`.
     "NoActiveRollout",
+    "NoAnalysis",
     "NotEnforced",
     "NotPromoted",
     "PodsNotReady",

@@ -53,6 +53,8 @@ async fn live_lines(site: &Site) -> Vec<String> {
             .unwrap()
             .retain(|name, _| ["labels", "annotations"].contains(&name.as_str()));
         object["metadata"]["annotations"]["kubectl.kubernetes.io/last-applied-configuration"] = Value::Null;
+        // Only the controller knows its Lease.
+        object["metadata"]["annotations"]["serin.dev/installation"] = Value::Null;
         all.push(serde_saphyr::to_string(&object).unwrap());
     }
     all

@@ -166,6 +166,8 @@ fn the_releases_in_the_documentation_share_only_the_custom_resource_definitions(
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         let mut objects = objects(&String::from_utf8(output.stdout).unwrap());
         objects.retain(|object| object["kind"] != "CustomResourceDefinition");
+        // This role lets people read agents, and has the name of its release.
+        objects.retain(|object| object["metadata"]["name"] != format!("{release}-view"));
         let namespace = |object: &Value| object["metadata"]["namespace"].as_str().unwrap_or("all").to_owned();
         assert_eq!(objects.iter().map(namespace).collect::<BTreeSet<_>>(), [release, name.to_owned()].into());
     }

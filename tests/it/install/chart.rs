@@ -167,7 +167,7 @@ fn two_installations_with_the_same_name_share_no_object_in_the_namespace_of_thei
     assert_eq!(names("shop"), ["serin-tools-shop"; 2]);
 }
 
-pub(super) fn copy_of_chart() -> PathBuf {
+fn copy_of_chart() -> PathBuf {
     let copy = scratch("chart").join("serin");
     let copied = std::process::Command::new("cp").arg("-r").args([chart(), copy.clone()]).status().unwrap();
     assert!(copied.success());
@@ -301,4 +301,23 @@ async fn the_chart_installs_provider_and_tool_registry_only_where_none_exist() {
     remove(PROVIDERS).await;
     with("upgrade", &current, "--set=crds.providers=never");
     assert!(get(PROVIDERS).await.is_none() && get(REGISTRIES).await.is_some());
+}
+
+#[test]
+#[ignore = "needs Helm"]
+fn by_default_serin_has_rights_only_in_the_namespaces_of_its_sources() {
+    let chart = chart();
+    let bound_in = |of_source: &str| {
+        let values = format!(
+            r#"--set-json=settings={{"clusterName": "c", "sources": [{{"name": "a", "repo": "https://a/b"{of_source}}}]}}"#
+        );
+        let output = run("helm", &["template", "serin", chart.to_str().unwrap(), "--namespace=serin", &values]);
+        assert!(output.status.success(), "{output:?}");
+        let mut bindings = objects(&String::from_utf8(output.stdout).unwrap());
+        bindings.retain(|object| object["roleRef"]["name"] == "serin-agents");
+        Vec::from_iter(bindings.iter().map(|it| it["metadata"]["namespace"].as_str().unwrap_or("all").to_owned()))
+    };
+    assert_eq!(bound_in(""), ["default"]);
+    assert_eq!(bound_in(r#", "namespaces": ["shop"], "defaultNamespace": "lab""#), ["shop", "lab"]);
+    assert_eq!(bound_in(r#", "namespaces": ["*"]"#), ["all"]);
 }

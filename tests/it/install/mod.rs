@@ -1,5 +1,5 @@
 //! The Helm chart and the manifests for kustomize.
 
 mod chart;
-mod follow_role;
+mod optional_roles;
 mod rights;

@@ -202,10 +202,9 @@ impl Visit {
         clone.git(&["fetch", "--quiet"]);
         std::fs::remove_file(clone.path("references.yaml")).unwrap();
         let ui = Ui::start(&["--from-git", "--repo", clone.directory().to_str().unwrap()]).await;
-        self.browser.open(&format!("http://127.0.0.1:{}{path}", ui.port)).await;
+        self.browser.open(&format!("http://127.0.0.1:{}{}{path}", ui.page.port, ui.page.root)).await;
         self.see_the_change().await;
-        self.browser.value("document.querySelector('#cases').scrollIntoView()").await;
-        self.until_marked(".answers", "you get your money right away!").await;
+        assert!(!self.browser.texts("body").await[0].contains("your money right away"), "git has no answers");
         self.browser.until(".notices", "the last commit on serin/status/prod").await;
         self.look("from-git").await;
         drop(ui);

@@ -26,7 +26,7 @@ async fn each_replica_and_serin_ui_show_a_rollout_and_their_pages_send_no_reques
     let ui = Ui::start(&[&kubeconfig, "-n", namespace]).await;
 
     let (path, mark) = (format!("/agents/{namespace}/{AGENT}"), site.plane.audit_mark());
-    for port in [leader, standby, ui.port] {
+    for port in [leader.into(), standby.into(), ui.page] {
         until_page(port, &path, "Be <del>brief.</del><ins>kind.</ins>").await;
         until_page(port, &path, "a person to resume it").await;
         until_page(port, &path, "1 of 1 ready").await;
@@ -35,7 +35,7 @@ async fn each_replica_and_serin_ui_show_a_rollout_and_their_pages_send_no_reques
         assert_eq!(get_json(port, &format!("/api{path}"))["rollout"]["deliveredWeight"], 25);
     }
     until_page(standby, &path, "started the rollout of pack 2.0.0").await;
-    until_page(ui.port, &format!("{path}/rollouts"), "<code>--repo</code>").await;
+    until_page(ui.page, &format!("{path}/rollouts"), "<code>--repo</code>").await;
     // The Lease and the state of Serin are read at a pace of their own.
     let is_read = |it: &AuditEvent| {
         ["get", "list"].contains(&it.verb())
@@ -53,10 +53,10 @@ async fn serin_ui_keeps_the_agents_and_says_that_they_are_old_while_the_api_serv
     site.go_through(&proxy.url());
     let kubeconfig = format!("--kubeconfig={}", site.directory.join("proxied.kubeconfig").display());
     let ui = Ui::start(&[&kubeconfig, "-n", &site.namespace]).await;
-    assert!(!until_page(ui.port, "/", "4 of 4 pods ready").await.contains("may be old"));
+    assert!(!until_page(ui.page, "/", "4 of 4 pods ready").await.contains("may be old"));
     proxy.set_rule(|_| ProxyAction::SlowDown { after: 1 });
     proxy.cut();
-    let page = until_page(ui.port, "/", "This data may be old:</b> the API server sends no changes").await;
+    let page = until_page(ui.page, "/", "This data may be old:</b> the API server sends no changes").await;
     assert!(page.contains("4 of 4 pods ready"), "{page}");
 }
 

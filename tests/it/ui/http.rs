@@ -52,18 +52,18 @@ async fn agents_are_paged_searched_and_filtered_and_those_that_need_a_person_com
     let (clone, _) = clone();
     let ui = serve(&clone).await;
     let names = |query: &str| -> Vec<Value> {
-        let all = get_json(ui.port, &format!("/api/agents{query}"));
+        let all = get_json(ui.page, &format!("/api/agents{query}"));
         all.as_array().unwrap().iter().map(|agent| agent["agent"]["name"].clone()).collect()
     };
     assert_eq!(names("")[..2], ["agent-249", "agent-001"]);
     assert_eq!(["", "?page=2", "?page=3", "?page=18446744073709551615"].map(|it| names(it).len()), [100, 100, 50, 0]);
     assert_eq!(names("?status=person"), ["agent-249"]);
     assert_eq!(names("?q=TEAM%3Dt49+agent-1&namespace=lab&status=healthy"), ["agent-149", "agent-199"]);
-    assert!(get(ui.port, "/api/agents?namespace=lab").head.contains("link: <?namespace=lab&page=2>; rel=\"next\""));
-    let page = get(ui.port, "/?page=2").body;
+    assert!(get(ui.page, "/api/agents?namespace=lab").head.contains("link: <?namespace=lab&page=2>; rel=\"next\""));
+    let page = get(ui.page, "/?page=2").body;
     assert!(page.contains("101–200 of 250") && page.contains("href=\"?page=3\""), "{page}");
     assert!(page.find("cannot read shop/broken/status.yaml").unwrap() < page.find("<h1>").unwrap());
-    let searched = get(ui.port, "/?q=%22%3E%3Cx-y%3E&namespace=%3Cx-y%3E").body;
+    let searched = get(ui.page, "/?q=%22%3E%3Cx-y%3E&namespace=%3Cx-y%3E").body;
     assert!(searched.contains("No agents found") && !searched.contains("<x-y>"), "{searched}");
 }
 
@@ -75,8 +75,8 @@ async fn json_is_that_of_serin_status() {
         let arguments = [&["status", "--from-git", "-o", "json"], more].concat();
         serde_json::from_str(&serin_in(clone.directory(), &arguments).stdout).unwrap()
     };
-    assert_eq!(get_json(ui.port, "/api/agents/lab/agent-249"), status(&["agent-249"]));
-    assert_eq!(get_json(ui.port, "/api/agents?q=team%3Dt48"), status(&["-l", "team=t48"]));
+    assert_eq!(get_json(ui.page, "/api/agents/lab/agent-249"), status(&["agent-249"]));
+    assert_eq!(get_json(ui.page, "/api/agents?q=team%3Dt48"), status(&["-l", "team=t48"]));
 }
 
 #[tokio::test]
@@ -84,13 +84,13 @@ async fn a_rollout_keeps_its_address_before_it_has_a_history_and_after_its_agent
     let (clone, _) = clone();
     let ui = serve(&clone).await;
     for (agent, text) in [("lab/agent-249", "In progress"), ("shop/gone", "Agent deleted")] {
-        let list = get(ui.port, &format!("/agents/{agent}/rollouts")).body;
+        let list = get(ui.page, &format!("/agents/{agent}/rollouts")).body;
         assert!(
             list.contains(text) && list.contains(&format!("\"../../../agents/{agent}/rollouts/{ROLLOUT}\"")),
             "{list}"
         );
-        assert_eq!(get(ui.port, &format!("/agents/{agent}/rollouts/{ROLLOUT}")).status, 200);
-        assert_eq!(get_json(ui.port, &format!("/api/agents/{agent}/rollouts/{ROLLOUT}"))["startedAt"], AT);
+        assert_eq!(get(ui.page, &format!("/agents/{agent}/rollouts/{ROLLOUT}")).status, 200);
+        assert_eq!(get_json(ui.page, &format!("/api/agents/{agent}/rollouts/{ROLLOUT}"))["startedAt"], AT);
     }
 }
 
@@ -111,12 +111,14 @@ async fn only_get_and_head_for_loopback_are_answered_and_each_answer_has_the_pol
         ("GET", "localhost", "/agents/shop/gone/rollouts/..%2Fstatus", 404, "not found"),
         ("GET", "localhost", "/assets/../Cargo.toml", 404, "no page"),
     ] {
-        let answer = request(ui.port, method, host, path);
+        let answer = request(ui.page, method, host, path);
         assert_eq!((answer.status, answer.body.is_empty()), (status, text.is_empty()), "{method} {path}");
         assert!(answer.body.contains(text), "{path}: {}", answer.body);
         assert!(answer.head.contains("content-security-policy: default-src 'none'; "), "{}", answer.head);
     }
-    assert!(std::net::TcpStream::connect(("127.0.0.2", ui.port)).is_err(), "it listens on 127.0.0.1 alone");
+    assert!(std::net::TcpStream::connect(("127.0.0.2", ui.page.port)).is_err(), "it listens on 127.0.0.1 alone");
+    let of_another_user = get(ui.page.port, "/api/agents");
+    assert_eq!((of_another_user.status, of_another_user.body.contains("agent-")), (403, false));
 }
 
 #[tokio::test]
@@ -125,15 +127,15 @@ async fn the_page_follows_the_remote_and_says_when_it_cannot_fetch() {
     let (clone, remote) = clone();
     let reader = Clone::of(remote.to_str().unwrap());
     let ui = serve(&reader).await;
-    assert!(!get(ui.port, "/").body.contains("may be old"));
-    assert!(!get(ui.port, "/api/agents").head.contains("serin-outdated"));
+    assert!(!get(ui.page, "/").body.contains("may be old"));
+    assert!(!get(ui.page, "/api/agents").head.contains("serin-outdated"));
     clone.git(&["rm", "--quiet", "lab/agent-249/status.yaml"]);
     clone.commit("status");
     clone.git(&["push", "--quiet", "origin", "HEAD:refs/heads/serin/status/prod"]);
-    until_page(ui.port, "/", "of 249").await;
+    until_page(ui.page, "/", "of 249").await;
     std::fs::remove_dir_all(remote).unwrap();
-    assert!(until_page(ui.port, "/", "This data may be old:</b> git fetch failed").await.contains("of 249"));
-    assert!(get(ui.port, "/api/agents").head.contains("serin-outdated: true"));
+    assert!(until_page(ui.page, "/", "This data may be old:</b> git fetch failed").await.contains("of 249"));
+    assert!(get(ui.page, "/api/agents").head.contains("serin-outdated: true"));
 }
 
 #[tokio::test]
@@ -157,7 +159,7 @@ async fn the_change_of_a_rollout_is_found_in_a_built_overlay() {
     clone.git(&["push", "--quiet", "origin", "HEAD:refs/heads/serin/status/prod"]);
     let ui = serve(&clone).await;
     let diff = r#""diff":[{"same":"Be "},{"removed":"brief."},{"added":"kind."}]"#;
-    until_page(ui.port, &format!("/api/agents/shop/gone/rollouts/{ROLLOUT}"), diff).await;
+    until_page(ui.page, &format!("/api/agents/shop/gone/rollouts/{ROLLOUT}"), diff).await;
 }
 
 #[test]

@@ -110,6 +110,8 @@ async fn a_report_of_2000_cases_leads_with_the_broken_one_can_be_searched_and_ke
     assert!(browser.texts(".outlook .detail").await[0].ends_with("0 of 1 case passed, 1 broken"));
     assert_eq!(browser.texts(".filters label").await, ["All 2000", "Broken 1", "Flaky 1", "Fixed 1", "Passed 1997"]);
     assert_eq!(shown().await.as_array().unwrap()[..3], ["asks before it cancels", "shipping abroad", "opening hours"]);
+    browser.value("document.querySelector('.case[open]').scrollIntoView()").await;
+    browser.until(".case[open] .question", "Turn 1").await;
     assert_eq!(
         browser.texts(".case[open] .question").await,
         ["Turn 1 My order 1042 is late.", "Turn 2 What can I do?"]

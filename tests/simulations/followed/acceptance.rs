@@ -72,7 +72,7 @@ pub(super) fn with_each_record() -> AgentTest {
 }
 
 #[test]
-fn a_rejection_names_its_commit_its_case_and_the_command_and_git_has_the_whole_case() {
+fn a_rejection_names_its_commit_its_case_and_the_command_and_the_cluster_has_the_whole_case() {
     let (test, commit) = rejected(&format!("confirm: true, tests: [{POLITE}, {BRIEF}]"), |_| "go\naway");
     let rejection = test.last_rejection();
     let subject = &test.repository.log(&test.branch)[1];
@@ -86,14 +86,17 @@ fn a_rejection_names_its_commit_its_case_and_the_command_and_git_has_the_whole_c
         )
     );
     assert!(test.repository.log(&test.branch)[0].message.contains("--accept"));
-    let history: RolloutHistory = read_document(test.last_history().as_bytes()).unwrap();
+    let mut history: RolloutHistory = read_document(test.last_history().as_bytes()).unwrap();
     assert!(history.name().starts_with(commit.short()) && history.cause() == rejection.cause());
+    let stored = test.live(Kind::CONFIG_MAP, "agent-serin-transcripts");
+    let transcripts = serin_report::transcripts::AgentTranscripts::read(stored.as_deref()).unwrap();
+    transcripts.complete(&history.rollout, &mut history.metrics);
     let [case] = &history.metrics[0].record.last[0].transcripts[..] else { panic!("{history:?}") };
     assert_eq!(
         [&case.candidate.replies[0].text, &case.stable.as_ref().unwrap().replies[0].text],
         ["go\naway", "hello, hi"]
     );
-    assert!(test.cluster.all_objects().iter().all(|object| !json!(object.fields()).to_string().contains("away")));
+    test.assert_only_transcripts_have("away");
 }
 
 #[test]

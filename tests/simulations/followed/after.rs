@@ -57,3 +57,16 @@ fn a_misspelt_name_is_reported() {
     test.release("brief", "kind", 10);
     test.assert_status(AgentHealth::Degraded, "`after.compare` has PROMT");
 }
+
+#[test]
+fn without_compare_a_new_prompt_does_not_skip_staging() {
+    let mut test = with_staging();
+    let without = |path| (path, test.in_git(path).replace(", compare: [PROMPT]", ""));
+    test.push_files(&[AGENT, "prod/early.yaml"].map(without));
+    test.release("brief", "kind", 120);
+    assert!(test.message().contains("waiting for prod/early to promote it"), "{}", test.message());
+    assert_eq!(test.started_rollouts(), 0);
+    test.cluster.edit("helm", &key(Kind::CONFIG_MAP, "early"), |live| live.set(&["data", "PROMPT"], "kind")).unwrap();
+    test.run_for(120);
+    assert_eq!(test.started_rollouts(), 1, "{}", test.message());
+}

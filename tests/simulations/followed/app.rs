@@ -29,7 +29,7 @@ pub(super) fn in_place(kind: &str, rollout: &str) -> String {
 }
 
 pub(super) fn with_canaries() -> String {
-    following("replicas: 1", STEPS).replace("follow: {", "follow: {checkRelease: true, ").replace("20s", "5m")
+    following("replicas: 1", STEPS).replace("20s", "5m")
 }
 
 pub(super) struct AppTest {

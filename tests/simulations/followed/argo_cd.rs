@@ -12,7 +12,7 @@ fn delete(test: &AgentTest, name: &str) {
 }
 
 #[test]
-fn stable_has_the_tracking_id_of_the_original_and_outlives_it() {
+fn stable_has_its_own_tracking_id_and_outlives_the_original() {
     let mut test = deployed_by(APPLICATION);
     let pods = test.templates();
     let annotations = json!({OPTIONS: "Replace=true,Delete=false", "argocd.argoproj.io/installation-id": "east"});
@@ -20,7 +20,7 @@ fn stable_has_the_tracking_id_of_the_original_and_outlives_it() {
     delete(&test, "agent");
     test.run_for(60);
     let stable = test.live(Kind::DEPLOYMENT, "agent-stable").unwrap();
-    assert_eq!(stable.annotation(TRACKING_ID), Some("prod_bot:apps/Deployment:prod/agent"));
+    assert_eq!(stable.annotation(TRACKING_ID), Some("prod_bot:apps/Deployment:prod/agent-stable"));
     assert_eq!(stable.annotation("argocd.argoproj.io/installation-id"), Some("east"));
     assert_eq!(stable.annotation(OPTIONS), Some("Prune=false,Delete=false"));
     assert_eq!((test.templates(), stable.at("/metadata/ownerReferences")), (pods, None));

@@ -153,7 +153,7 @@ fn a_client_error_of_stable_keeps_no_candidate() {
 
 #[test]
 fn without_confirm_the_failed_case_is_asked_again_before_the_rollback() {
-    let mut test = with_failing_case("", "");
+    let mut test = with_failing_case("confirm: false, ", "");
     test.assert_status(Degraded, "stable keeps failing case \"order\"");
     assert_eq!((test.serving(), test.pods_of("agent-canary").as_str()), ([2, 0], "1 bot:1.0.0 kind"));
     answer_orders(&test, "hello", "go away");
@@ -167,6 +167,7 @@ fn after_a_rollback_server_errors_degrade_the_agent_but_one_outdated_case_does_n
         [("", Degraded, "False: Failed(\"stable fails its tests"), ("old", Healthy, "True: Live")]
     {
         let mut test = aborted(orders);
+        test.push_files(&[(AGENT, test.in_git(AGENT).replace("follow: {", "follow: {checkRelease: false, "))]);
         test.deploy();
         test.assert_verdict(verdict);
         test.run_for(10);

@@ -16,7 +16,7 @@ fn an_original_with_pods_is_not_guarded_and_not_scaled() {
         test.condition("Guarded").unwrap()["message"]
             .as_str()
             .unwrap()
-            .contains("Secrets, Services, database migrations")
+            .contains("the rest of a release is checked after users get it")
     );
     test.release("replicas: 0", "replicas: 3", 60);
     test.assert_status(Degraded, "not guarded: Deployment prod/agent has 3 replicas");

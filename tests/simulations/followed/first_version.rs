@@ -17,9 +17,9 @@ fn a_first_version_that_fails_keeps_serving_and_is_tested_ever_more_rarely_until
     test.run_for(3600);
     test.assert_status(
         Degraded,
-        "the first version fails its tests (smoke: 0 of 1 case passed, case \"polite\" failed",
+        "the first version fails its tests (smoke: 0 of 1 case passed, 1 failed; case \"polite\" failed",
     );
-    assert_eq!((test.serving(), questions.load(Ordering::Relaxed)), ([2, 0], 7));
+    assert_eq!((test.serving(), questions.load(Ordering::Relaxed)), ([2, 0], 7 * 7), "7 tests with 7 tries");
 
     test.metrics.set_answers(Arc::new(|_, _| "hello".to_owned()));
     test.restart_app();
@@ -32,12 +32,19 @@ fn a_first_version_that_fails_keeps_serving_and_is_tested_ever_more_rarely_until
 }
 
 #[test]
-fn a_test_that_cannot_run_is_a_warning() {
-    let test = installed();
+fn a_first_version_whose_tests_cannot_run_serves_but_is_not_live() {
+    let mut test = installed();
+    let template = test.in_git("prod/smoke.yaml");
     test.remove(&["prod/smoke.yaml"]);
-    let test = joined(test, "replicas: 1", STEPS);
-    let warning = "warning: the first version could not be tested (RolloutAnalysis \"smoke\" not found)";
-    assert!(test.guard_message().contains(warning), "{}", test.guard_message());
+    test.push_files(&[(AGENT, following("replicas: 1", STEPS))]);
+    test.run_for(900);
+    test.assert_status(Degraded, "RolloutAnalysis \"smoke\" not found");
+    assert_eq!(test.serving(), [1, 0]);
+    test.assert_verdict("Unknown: Failed(\"the first version could not be tested");
+
+    test.push_files(&[("prod/smoke.yaml", template)]);
+    test.run_for(3600);
+    test.assert_verdict("True: Live(");
 }
 
 #[test]
@@ -55,4 +62,11 @@ fn a_rebuilt_namespace_is_degraded_only_by_an_image_that_a_rejected_version_has_
     test.run_for(60);
     test.assert_status(Degraded, "stable runs image bot:2.0.0, which rollout");
     assert_eq!(test.serving(), [2, 0]);
+}
+
+#[test]
+fn an_agent_without_an_analysis_is_not_guarded() {
+    let test = guarded("replicas: 1", "steps: [{setWeight: 50}, {pause: {duration: 1m}}]");
+    let guarded = test.condition("Guarded").unwrap();
+    assert_eq!([&guarded["status"], &guarded["reason"]], ["False", "NoAnalysis"]);
 }

@@ -74,7 +74,10 @@ fn an_outage_changes_nothing_in_git_and_the_release_passes_afterwards() {
 fn a_case_that_the_last_good_version_fails_blames_no_release_until_it_has_passed() {
     let mut app = AppTest::in_place("Deployment");
     *app.vendor.lock() = "stale";
-    app.test.push_files(&[(TESTS, tests_for(&["rude", "vague", "stale"]))]);
+    app.test.push_files(&[(
+        TESTS,
+        tests_for(&["rude", "vague", "stale"]).replace("confirm: true", "compareResponses: false"),
+    )]);
     assert!(app.test.guard_message().contains("case \"stale\" failed"), "{}", app.test.guard_message());
     app.release("1.0", "2.0", 30);
     app.assert(Healthy, "True", "");
@@ -300,7 +303,7 @@ fn fields_that_need_two_versions_are_refused() {
         (CHECK, "", "requires an `analysis` step"),
         ("steps:", "trafficRouting: {mode: mesh}, steps:", "spec.rollout.trafficRouting"),
         ("rollout:", "runtime: {replicas: 2}, rollout:", "set the replicas in the workload"),
-        ("preset: safe, ", "", "requires the preset `safe`"),
+        ("preset: safe, ", "preset: none, ", "requires the preset `safe`"),
         ("inPlace: true, ", "", "a StatefulSet cannot run two versions"),
     ] {
         app.test.push_files(&[(AGENT, valid.replace(old, new))]);

@@ -84,3 +84,19 @@ fn a_kind_that_cannot_be_read_is_reported_as_not_checked_and_holds_no_rollout() 
     assert!(warnings(&test).starts_with("not checked: Canary, NetworkPolicy;"), "{}", warnings(&test));
     assert!(warnings(&test).contains("`rbac.neighbours`"), "{}", warnings(&test));
 }
+
+#[test]
+fn a_load_balancer_that_ignores_the_gate_gets_no_untested_candidate() {
+    let mut test = guarded("replicas: 2", STEPS);
+    let binding = "{apiVersion: eks.amazonaws.com/v1, kind: TargetGroupBinding, metadata: {name: web}, \
+                   spec: {targetType: ip, serviceRef: {name: agent}}}";
+    test.install(binding, &json!({}));
+    test.run_for(610);
+    test.release("brief", "kind", 60);
+    assert!(test.message().contains("begin the steps with a weight above 0"), "{}", test.message());
+    assert_eq!(test.pods_of("agent-canary"), "none");
+
+    test.push_files(&[(AGENT, following("replicas: 2", &STEPS.replace("setWeight: 0", "setWeight: 1")))]);
+    test.run_for(600);
+    assert_eq!(test.versions(), ["2 bot:1.0.0 kind", "none"], "{}", test.message());
+}

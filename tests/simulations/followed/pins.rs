@@ -189,3 +189,13 @@ fn a_release_pulls_the_tag_if_the_helper_image_of_stable_is_gone() {
     assert_eq!(test.versions(), ["2 bot:2.0.0 brief", "none"], "{}", test.message());
     assert_eq!(test.commits("roll back"), 0);
 }
+
+#[test]
+fn the_first_stable_pods_run_the_image_of_the_apps_own_pods_although_its_tag_has_moved() {
+    let mut test = installed();
+    push_image(&test, "01");
+    test.release("replicas: 0\ntag: 1.0.0", "replicas: 2\ntag: latest", 30);
+    push_image(&test, "02");
+    test.push_files(&[(AGENT, following("replicas: 2", STEPS))]);
+    assert_eq!(test.container_fields(0, "image")[0], PINNED);
+}

@@ -23,9 +23,10 @@ fn a_release_that_breaks_only_the_worker_fails_and_is_not_reverted() {
 }
 
 #[test]
-fn without_the_field_a_worker_causes_no_message() {
+fn a_worker_causes_no_message_if_the_check_is_off() {
     let mut app = AppTest::followed();
-    app.test.push_files(&[(AGENT, following("replicas: 1", STEPS))]);
+    app.test
+        .push_files(&[(AGENT, following("replicas: 1", STEPS).replace("follow: {", "follow: {checkRelease: false, "))]);
     app.release("1.0 # worker", "down # worker", 200);
     assert_eq!(app.take_messages(), 0);
 }
@@ -221,4 +222,21 @@ fn a_good_tag_stays_if_another_commit_can_have_broken_the_worker() {
     let good = app.release("1.0", "2.0", 360);
     assert_eq!(app.tip(), good);
     assert!(app.test.message().contains(&format!("may also be commit {}", bad.short())), "{}", app.test.message());
+}
+
+#[test]
+fn a_minimal_manifest_has_the_protections_of_the_preset_and_of_both_switches() {
+    let timeline = |edit: fn(String) -> String| {
+        let mut test = installed();
+        test.push_files(&[("prod/smoke.yaml", edit(test.in_git("prod/smoke.yaml")))]);
+        test.push_files(&[(AGENT, edit(following("replicas: 2", STEPS)))]);
+        test.release("brief", "rude", 300);
+        assert_eq!(test.in_git(VALUES), FIRST, "{}", test.message());
+        (test.guard_message(), test.last_rejection().cause().to_owned(), test.templates())
+    };
+    let explicit = timeline(|text| {
+        text.replace("follow: {", "follow: {checkRelease: true, ")
+            .replace("conversation: {", "conversation: {confirm: true, compareResponses: true, ")
+    });
+    assert_eq!(timeline(|text| text.replace("preset: safe, ", "")), explicit);
 }

@@ -67,7 +67,7 @@ impl AgentTest {
 #[test]
 fn each_release_gets_its_own_verdict_although_the_wait_begins_before_serin_has_seen_it() {
     let mut test = guarded("replicas: 2", STEPS);
-    test.assert_verdict("True: Live(\"live: stable runs image bot:1.0.0; nothing was tested");
+    test.assert_verdict("True: Live(\"live: stable runs image bot:1.0.0\")");
     test.set("brief", "rude");
     test.deploy();
     test.assert_verdict("False: Failed(\"rolled back ");
@@ -99,16 +99,6 @@ fn a_restart_is_released_only_after_the_new_pods_have_answered() {
     test.metrics.set_answers(Arc::new(|_, _| String::new()));
     test.restart_app();
     test.assert_verdict("False: Failed(\"stable does not answer test messages");
-}
-
-#[test]
-fn the_verdict_says_that_the_first_version_could_not_be_tested() {
-    let test = installed();
-    test.remove(&["prod/smoke.yaml"]);
-    let mut test = joined(test, "replicas: 1", STEPS);
-    test.assert_verdict(
-        "True: Live(\"live: stable runs image bot:1.0.0; warning: the first version could not be tested",
-    );
 }
 
 #[test]

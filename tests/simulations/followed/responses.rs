@@ -89,8 +89,8 @@ fn a_loss_rejects_a_release_until_a_person_accepts_it() {
     let mut test = rejected();
     let cause = test.last_rejection().cause().to_owned();
     assert!(cause.starts_with(LOSS) && cause.ends_with("as in case \"ant\""), "{cause}");
-    assert!(test.last_history().contains("The ANT is an animal. <related>"));
-    assert!(test.cluster.all_objects().iter().all(|object| !json!(object.fields()).to_string().contains("animal")));
+    assert!(test.transcripts().contains("The ANT is an animal. <related>"));
+    test.assert_only_transcripts_have("animal");
 
     let accepted = test.accept("plain");
     assert_eq!(accepted.outcome, Some(RolloutOutcome::Promoted));

@@ -18,7 +18,11 @@ pub(super) fn with_deadline(replicas: u32, steps: &str) -> AgentTest {
 
 /// Version 2.0.0 is being promoted. The candidate serves, and stable gets no ready pod.
 pub(super) fn without_stable_pods(steps: &str) -> AgentTest {
-    let mut test = with_deadline(4, steps);
+    stuck_with(4, steps)
+}
+
+fn stuck_with(replicas: u32, steps: &str) -> AgentTest {
+    let mut test = with_deadline(replicas, steps);
     test.release("1.0.0", "2.0.0", 0);
     test.seconds_until(|test| test.message().contains("pause"));
     test.add_pod_fault(r#"/track":"stable""#, json!({"waits": "CreateContainerConfigError"}));
@@ -451,4 +455,13 @@ fn a_step_that_will_be_skipped_is_not_announced() {
     test.run_for(5);
     assert!(test.message().starts_with("step 2"), "{}", test.message());
     assert_eq!(next(&test), "promotion");
+}
+
+#[test]
+fn the_last_ready_pod_makes_no_room_for_a_fix() {
+    let mut test = stuck_with(2, STEPS);
+    assert_eq!(ready(&test), 1);
+    test.set_quota(1);
+    test.release("2.0.0", "3.0.0", 0);
+    test.run_looking(300, |test| assert_eq!(ready(test), 1, "{}", test.message()));
 }

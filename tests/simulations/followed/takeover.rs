@@ -135,7 +135,7 @@ fn stable_is_asked_once_a_minute_in_a_pause_and_an_outage_of_both_versions_chang
     let mut test = with_port(STEPS);
     let questions = answer(&test, "any answer", "hello");
     test.release("brief", "kind", 630);
-    assert_eq!(questions.load(Ordering::Relaxed), 11);
+    assert_eq!(questions.load(Ordering::Relaxed), 11 + 7, "the analysis has 7 tries");
     answer(&test, "", "");
     test.run_for(600);
     assert_eq!((test.health().0, test.serving()), (Paused, [1, 1]));

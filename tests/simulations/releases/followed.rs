@@ -130,7 +130,7 @@ fn stop_in_each_state() -> AgentTest {
         "prod/cases.yaml",
         &format!("apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: cases}}\ndata: {data}\n"),
     );
-    let fields = "protocol: openai, testsFrom: {configMap: cases, key: cases.csv}, \
+    let fields = "protocol: openai, confirm: false, testsFrom: {configMap: cases, key: cases.csv}, \
         judge: {providerRef: {name: judge}}, pairwise: {purpose: Shoes}";
     test.write(
         "prod/smoke.yaml",

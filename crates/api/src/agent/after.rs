@@ -16,8 +16,9 @@ pub struct After {
     name: Option<String>,
     /// How long it has to run the version.
     pub soak: SignedDuration,
-    /// The variables, ConfigMaps and keys of ConfigMaps that are part of a release.
-    pub compare: Vec<String>,
+    /// The variables, ConfigMaps and keys of ConfigMaps that are part of a release. `None`: those
+    /// that can have a prompt or a model.
+    pub compare: Option<Vec<String>>,
 }
 
 impl After {
@@ -38,8 +39,8 @@ impl After {
         }
     }
 
-    fn compared_names(value: &Value) -> Vec<String> {
-        value["compare"].as_array().into_iter().flatten().filter_map(Value::as_str).map(str::to_owned).collect()
+    fn compared_names(value: &Value) -> Option<Vec<String>> {
+        Some(value["compare"].as_array()?.iter().filter_map(Value::as_str).map(str::to_owned).collect())
     }
 
     /// The other agent, for the agent `own`.

@@ -1,6 +1,6 @@
 //! What a set of metrics does not check.
 
-use super::conversation::{ChatProtocol, ConversationQuery};
+use super::conversation::ChatProtocol;
 use super::{Metric, MetricQuery};
 
 /// One line for people. `None`: the metrics cover both the answers and the live traffic.
@@ -8,7 +8,7 @@ pub fn not_checked(metrics: &[Metric]) -> Option<String> {
     let any = |test: fn(&Metric) -> bool| metrics.iter().filter(|metric| !metric.is_dry_run).any(test);
     let answers = if any(|it| matches!(it.query, MetricQuery::ArenaEval { .. }) || it.query.is_pairwise()) {
         None
-    } else if any(|it| it.query.conversation().is_some_and(ConversationQuery::compares_responses)) {
+    } else if any(|it| it.query.conversation().is_some_and(|query| query.compares_responses)) {
         Some("no judge compares the answers with stable, so a wrong answer passes unless an assertion catches it")
     } else if any(|it| it.query.conversation().is_some()) {
         Some("no judge compares the answers with stable, so any answer that meets the assertions passes")

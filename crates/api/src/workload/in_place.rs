@@ -5,6 +5,7 @@ use serde_json::Value;
 use super::followed::FollowedDeployment;
 use super::{PodSource, RolloutMode, VersionSource, WorkloadKind, WorkloadOwner};
 use crate::reader::SpecReader;
+use crate::version::maintains_stable;
 use serin_base::object::{Kind, Object, non_null};
 
 pub const STATEFUL_SET: Kind = Kind::known("apps", "v1", "StatefulSet");
@@ -83,5 +84,6 @@ impl WorkloadKind for InPlaceWorkload {
 
 /// Whether Serin also checks the app's other workloads, and the releases that start no rollout.
 pub fn checks_release(agent: &Object) -> bool {
-    agent.spec()["workloadRef"]["follow"][RolloutMode::of(agent).check_field()] == true
+    let written = agent.spec()["workloadRef"]["follow"][RolloutMode::of(agent).check_field()].as_bool();
+    written.unwrap_or_else(|| maintains_stable(agent))
 }

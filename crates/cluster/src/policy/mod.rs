@@ -156,6 +156,9 @@ pub struct Request<'a> {
 pub enum Verdict {
     /// The API server would deny the request.
     Denied,
+    /// Serin cannot evaluate the policy, whose `failurePolicy` then denies the request. A command
+    /// only warns, because the controller knows more about the request.
+    Failed,
     /// The API server would accept it with a warning.
     Warned,
     /// Only the API server can tell.
@@ -180,6 +183,9 @@ impl fmt::Display for PolicyFinding {
         let Self { verdict, policy, message, .. } = self;
         match verdict {
             Verdict::Denied | Verdict::Warned => write!(f, "{message} (policy {policy})"),
+            Verdict::Failed => {
+                write!(f, "policy {policy} could not be evaluated, and has no `failurePolicy: Ignore`: {message}")
+            }
             Verdict::NotEvaluated => write!(f, "policy {policy} could not be evaluated: {message}"),
         }
     }

@@ -98,8 +98,8 @@ fn a_policy_is_for_the_objects_that_it_matches() {
 fn labels_of_a_namespace_have_to_be_known() {
     let selector = json!({"namespaceSelector": {"matchLabels": {"env": "production"}}});
     let policies = policies(&json!({"matchConstraints": selector}), &json!({}), &[]);
-    let unknown =
-        "policy p could not be evaluated: it selects namespaces by labels, and those of \"prod\" are not known";
+    let unknown = "policy p could not be evaluated, and has no `failurePolicy: Ignore`: \
+        it selects namespaces by labels, and those of \"prod\" are not known";
     assert_eq!(findings(&policies), [unknown]);
     let agent = agent("2.0.0", &Value::Null);
     for (env, count) in [("production", 1), ("staging", 0)] {
@@ -133,8 +133,8 @@ fn an_expression_without_a_value_denies_unless_failures_are_ignored() {
     let conditions = |expression: &str| json!({"matchConditions": [{"name": "c", "expression": expression}]});
     assert_eq!(findings(&policies(&conditions("object.spec.missing"), &json!({}), &[])), [error]);
     assert_eq!(findings(&policies(&conditions("false"), &json!({}), &[])), Vec::<String>::new());
-    let user = "policy p could not be evaluated: only the API server knows request.userInfo, \
-                in 'request.userInfo.username == 'admin''";
+    let user = "policy p could not be evaluated, and has no `failurePolicy: Ignore`: \
+                only the API server knows request.userInfo, in 'request.userInfo.username == 'admin''";
     assert_eq!(findings(&policies(&conditions("request.userInfo.username == 'admin'"), &json!({}), &[])), [user]);
 }
 
@@ -275,7 +275,7 @@ fn a_finding_has_the_line_of_its_field() {
 
 #[track_caller]
 fn assert_too_expensive(found: &[PolicyFinding]) {
-    assert_eq!(found[0].verdict, Verdict::NotEvaluated, "{}", found[0]);
+    assert_eq!(found[0].verdict, Verdict::Failed, "{}", found[0]);
     assert!(found[0].message.ends_with("exceeds the cost limit of Serin for this object"), "{}", found[0]);
 }
 
@@ -353,7 +353,7 @@ fn verdicts(policies: &Policies, request: &Request<'_>) -> Vec<Verdict> {
 }
 
 #[test]
-fn what_serin_lacks_or_does_not_know_neither_denies_nor_makes_a_file_invalid() {
+fn what_serin_lacks_or_does_not_know_follows_the_failure_policy() {
     let long = format!("'{}' != ''", "a".repeat(20_000));
     for expression in [
         "object.spec.newMacro(x, x > 1)",
@@ -371,6 +371,9 @@ fn what_serin_lacks_or_does_not_know_neither_denies_nor_makes_a_file_invalid() {
         &long,
     ] {
         let found = verdicts(&with_validation(expression), &created(&agent("1.0.0", &Value::Null)));
+        assert_eq!(found, [Verdict::Failed], "{expression}");
+        let ignoring = json!({"validations": [{"expression": expression}], "failurePolicy": "Ignore"});
+        let found = verdicts(&policies(&ignoring, &json!({}), &[]), &created(&agent("1.0.0", &Value::Null)));
         assert_eq!(found, [Verdict::NotEvaluated], "{expression}");
     }
 }
@@ -381,7 +384,7 @@ fn the_state_of_a_live_object_is_not_known_from_its_manifest() {
     let request = Request { old: Some(&old), ..created(&new) };
     assert_eq!(verdicts(&with_validation("has(oldObject.metadata.resourceVersion)"), &request), []);
     for expression in ["oldObject.status.phase == 'Running'", "object.metadata.generation > 1"] {
-        assert_eq!(verdicts(&with_validation(expression), &request), [Verdict::NotEvaluated], "{expression}");
+        assert_eq!(verdicts(&with_validation(expression), &request), [Verdict::Failed], "{expression}");
     }
 }
 
@@ -392,7 +395,7 @@ fn a_condition_that_may_be_false_outweighs_the_error_of_another() {
         {"name": "b", "expression": "request.userInfo.username == 'admin'"},
     ]);
     let policies = policies(&json!({"matchConditions": conditions}), &json!({}), &[]);
-    assert_eq!(verdicts(&policies, &created(&agent("2.0.0", &Value::Null))), [Verdict::NotEvaluated]);
+    assert_eq!(verdicts(&policies, &created(&agent("2.0.0", &Value::Null))), [Verdict::Failed]);
 }
 
 #[test]
@@ -401,11 +404,11 @@ fn a_rule_that_may_be_for_a_kind_is_reported() {
         json!({"apiVersion": "example.com/v1", "kind": "Mouse", "metadata": {"name": "m", "namespace": "prod"}});
     let mouse = Object::from_value(mouse).unwrap();
     for (resource, version, match_policy, expression, expected) in [
-        ("mice", "v1", "Equivalent", "false", Some(Verdict::NotEvaluated)),
+        ("mice", "v1", "Equivalent", "false", Some(Verdict::Failed)),
         ("mice", "v1", "Equivalent", "true", None),
         ("agentruntimes", "v1", "Equivalent", "false", None),
         ("*/status", "v1", "Equivalent", "false", None),
-        ("*", "v2", "Equivalent", "true", Some(Verdict::NotEvaluated)),
+        ("*", "v2", "Equivalent", "true", Some(Verdict::Failed)),
         ("*", "v2", "Exact", "false", None),
     ] {
         let rule = json!({"apiGroups": ["*"], "apiVersions": [version], "operations": ["*"], "resources": [resource]});

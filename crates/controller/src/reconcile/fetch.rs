@@ -66,6 +66,9 @@ impl Controller {
         if let Some(loaded) = before.as_ref().filter(|loaded| loaded.commit == *commit) {
             return Ok(Arc::clone(loaded));
         }
+        if let Some(before) = &before {
+            source.refuse_reset(&before.commit, commit).await?;
+        }
         let loaded = source.load_fetched(guard, commit).await?;
         for change in before.iter().flat_map(|before| loaded.skipped_changes(before)) {
             event::source::skipped_changed(&source.options.name, &loaded.commit, &change);

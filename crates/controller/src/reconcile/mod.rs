@@ -71,7 +71,9 @@ use serin_git::RepositoryError;
 use serin_git::host::{HostError, HostFault};
 use serin_io::clock::Clock;
 use serin_manifest::Namespaces;
+use serin_manifest::apply::Installation;
 use serin_measure::source::MetricSource;
+use serin_report::transcripts::AnswersInGit;
 use serin_workload::WorkloadSettings;
 
 /// A unit of work. A task never runs twice at the same time.
@@ -170,6 +172,11 @@ pub struct NextTasks {
 /// Why a pass failed. The caller runs the task again later.
 #[derive(Debug, thiserror::Error)]
 pub enum PassError {
+    #[error(
+        "another installation also writes the status branch {branch}; give each its own `clusterName`. \
+         If this one replaces the other, delete cluster.yaml on that branch"
+    )]
+    SharedStatusBranch { branch: BranchName },
     /// The API server did not do what was asked.
     #[error(transparent)]
     Cluster(#[from] ClusterError),
@@ -210,7 +217,7 @@ impl PassError {
             Self::Host(HostError { fault: HostFault::Limited(_), .. }) => "too_many_requests",
             Self::Host(_) | Self::Delivery(_) => "unavailable",
             Self::State(_) | Self::StatusFile { .. } => "invalid",
-            Self::Refused { .. } => "refused",
+            Self::Refused { .. } | Self::SharedStatusBranch { .. } => "refused",
             Self::Pushing(_) => "pushing",
             Self::NotLeading(_) => "not_leading",
         }
@@ -228,9 +235,13 @@ impl PassError {
 }
 
 /// Settings of the controller.
+#[derive(Clone)]
 pub struct ControllerOptions {
     /// The name of this cluster.
     pub cluster_name: ClusterName,
+    /// `None`: the cluster is simulated, so no other installation shares it.
+    pub installation: Option<Installation>,
+    pub answers: AnswersInGit,
     /// The namespaces that are watched.
     pub namespaces: Namespaces,
     /// Images and other settings of the workloads.
@@ -276,7 +287,7 @@ impl Controller {
             reference_index: ReferenceIndex::default(),
             copies: CopyUsers::default(),
             status: StatusMemory::new(&sources),
-            sources: Sources::new(sources),
+            sources: Sources::new(sources, options.installation.clone()),
             failures: Failures::default(),
             telling: Telling::default(),
             options,

@@ -52,6 +52,7 @@ fn resolve_chart(resolver: &mut Resolver<'_>, given: &GivenSettings, kinds: &[Ki
         api_versions: resolver.list(given, "sources[].helm.apiVersions", parse_api_version),
         skip_kinds: skipped.iter().map(ToString::to_string).collect(),
         set: resolver.list(given, "sources[].helm.set", parse_assignment),
+        withheld_keys: Vec::new(),
         enforce_schema: resolver.value(given, "sources[].helm.enforceSchema", parse_bool),
     }
 }

@@ -4,8 +4,11 @@
 use std::fs;
 use std::path::Path;
 
+use url::{Host, Url};
+
 use super::given::{GivenSettings, SettingOrigin};
 use super::list::{Scope, Setting};
+use super::parse::parse_bool;
 use super::parse::{Invalid, Parsed, parse_choice, parse_text};
 use super::print::yaml_string;
 use super::problem::SettingProblem;
@@ -75,6 +78,33 @@ pub(super) fn resolve_access(
         }
     }
     access
+}
+
+/// Refuses to send credentials unencrypted to one of these `addresses`, unless the source allows
+/// it.
+pub(super) fn refuse_plain_http<'a>(
+    resolver: &mut Resolver<'_>,
+    given: &GivenSettings,
+    origin: &SettingOrigin,
+    addresses: impl Iterator<Item = &'a str>,
+) {
+    let Some(server) = addresses.filter_map(plain_http_server).next() else { return };
+    if !resolver.value(given, "sources[].allowPlainHttp", parse_bool) && resolver.usage != SettingsUse::Files {
+        let hint = "use https, or set `allowPlainHttp: true` in the source, or --allow-plain-http";
+        let message = format!("the credentials would travel unencrypted to {server}");
+        resolver.problems.push(SettingProblem::new(origin, message).hint(hint));
+    }
+}
+
+/// The server of an `http://` address on another machine.
+pub fn plain_http_server(address: &str) -> Option<String> {
+    let url = Url::parse(address).ok().filter(|url| url.scheme() == "http")?;
+    let is_loopback = match url.host()? {
+        Host::Domain(name) => name == "localhost",
+        Host::Ipv4(address) => address.is_loopback(),
+        Host::Ipv6(address) => address.is_loopback(),
+    };
+    (!is_loopback).then(|| url.origin().ascii_serialization())
 }
 
 /// Flags override the source, and the source overrides the defaults. The login comes from one of

@@ -81,7 +81,8 @@ const SETTINGS: &[(&str, &[Setting])] = &[
         setting("sources[].skip", Shared, "run diff leave check preview commit", "--skip OBJECT...", "",
             "Objects that Serin neither applies nor deletes: a kind such as Secret, or one object such as Job/migrate; can be repeated"),
         setting("sources[].namespaces", Shared, "run diff check preview", "--allow-namespace NAME...", "",
-            "Namespace that the source may use; can be repeated [default: all except kube-* and Serin's namespace]"),
+            "Namespace that the source may use besides its default namespace; can be repeated. * allows all except \
+             kube-* and Serin's namespace"),
         setting("sources[].serviceAccounts", Shared, "run diff check preview", "--allow-service-account NAME...", "",
             "ServiceAccount that agents may run as, in addition to their own; can be repeated. FromFollowedDeployment allows \
              the one that a followed Deployment names"),
@@ -97,9 +98,10 @@ const SETTINGS: &[(&str, &[Setting])] = &[
         setting("sources[].onEdit", Shared, "run diff check preview publish", "--on-edit ACTION", "apply",
             "Which agent edits start a rollout: none (apply), reference changes (rollout), or also pod changes (rollout-all)"),
         setting("sources[].preset", Shared, "run diff check preview publish", "--preset NAME", "none",
-            "Rollout preset for agents that do not set one: safe or none"),
+            "Rollout preset for agents that set neither one nor a workloadRef: safe or none"),
         setting("sources[].maxPrune", Shared, "run", "--max-prune PERCENT", "50%",
-            "Percentage of objects that a commit may delete without confirmation; up to 10 deletions are always allowed"),
+            "Percentage of objects that a commit may delete without confirmation; up to 10 deletions need none, unless \
+             they empty the source"),
     ]),
     ("Helm", &[
         setting("sources[].helm.chart", Source, "run diff leave check preview commit", "--helm-chart DIR", "",
@@ -115,8 +117,8 @@ const SETTINGS: &[(&str, &[Setting])] = &[
         setting("sources[].helm.skipKinds", Shared, "run diff leave check preview commit", "--helm-skip-kind KIND...", "",
             "Kind in the chart that another tool applies, such as Secret; can be repeated"),
         setting("sources[].helm.set", Source, "run diff leave check preview commit", "--helm-set ASSIGNMENT...", "",
-            "KEY=VALUE as for helm --set; can be repeated. Never set credentials, because the values appear on the status branch"),
-        setting("sources[].helm.enforceSchema", Shared, "run diff leave check preview commit", "--helm-enforce-schema[=BOOL]", "false",
+            "KEY=VALUE as for helm --set; can be repeated"),
+        setting("sources[].helm.enforceSchema", Shared, "run diff leave check preview commit", "--helm-enforce-schema[=BOOL]", "true",
             "Reject commits whose values violate the chart's values.schema.json"),
     ]),
     ("Git", &[
@@ -211,6 +213,8 @@ const SETTINGS: &[(&str, &[Setting])] = &[
             "Environment variable containing an access token"),
         setting("sources[].credentials.tokenAs", Shared, "run diff status", "--token-as FORM", "basic",
             "How to send the token: basic (as a password) or bearer"),
+        setting("sources[].allowPlainHttp", Shared, "run diff status commit publish", "--allow-plain-http[=BOOL]", "false",
+            "Send credentials unencrypted to an http:// repository or git host on another machine"),
         setting("sources[].credentials.caFile", Shared, "run diff status", "--ca-file FILE", "",
             "PEM CA bundle to trust in addition to the system CAs"),
         setting("sources[].credentials.proxy", Shared, "run diff status", "--proxy URL", "",
@@ -234,13 +238,13 @@ const SETTINGS: &[(&str, &[Setting])] = &[
         setting("kubernetes.kubeconfig", General, "run diff eval init leave suspend status commit publish preview wait", "--kubeconfig FILE", "",
             "Kubeconfig file [default: KUBECONFIG, or ~/.kube/config]"),
         setting("kubernetes.namespaces", General, "run", "--watch-namespace NAME...", "",
-            "Namespace to watch, if Serin lacks cluster-wide permissions; can be repeated [default: all]"),
+            "Namespace to watch, or * for all; can be repeated [default: the namespaces of the sources]"),
         setting("lease.enabled", General, "run", "--no-lease[=BOOL]", "true",
             "Disable leader election; safe only if no other Serin instance runs for this cluster"),
         setting("lease.name", General, "run", "--lease-name NAME", "serin",
             "Name of the Lease for leader election"),
         setting("lease.namespace", General, "run", "--lease-namespace NAME", "",
-            "Namespace of the Lease [default: the first watched namespace, or the pod's or context's namespace]"),
+            "Namespace of the Lease [default: the first --watch-namespace, or the pod's or context's namespace]"),
         setting("workers", General, "run", "--workers N", "32",
             "Number of agents to reconcile concurrently"),
     ]),
@@ -273,9 +277,8 @@ const SETTINGS: &[(&str, &[Setting])] = &[
              AuthorizationPolicies and NetworkPolicies"),
         setting("quoteEvaluations", General, "run", "--quote-evaluations[=BOOL]", "false",
             "Quote the reasons for failed session evaluations in commits. The reasons can contain personal data"),
-        setting("quoteAnswers", General, "run", "--quote-answers[=BOOL]", "true",
-            "Quote the answers of failed test conversations on the status branch and the web page. Answers of lost \
-             pairwise cases also appear in commits and pull requests"),
+        setting("quoteAnswers", General, "run", "--quote-answers[=BOOL]", "false",
+            "Also write the messages and answers of failed test cases to git: the status branch, commits and pull requests"),
     ]),
     ("Observability", &[
         setting("listen", General, "run", "--listen ADDRESS", "0.0.0.0:8080",
@@ -400,11 +403,12 @@ mod tests {
         let label = r"^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$";
         let text = match setting.key {
             _ if setting.usage.ends_with(" DURATION") => json!({"type": "string", "pattern": PATTERN}),
-            "clusterName"
-            | "sources[].name"
-            | "sources[].defaultNamespace"
-            | "sources[].namespaces"
-            | "kubernetes.namespaces" => json!({"type": ["string", "number"], "pattern": label}),
+            "clusterName" | "sources[].name" | "sources[].defaultNamespace" => {
+                json!({"type": ["string", "number"], "pattern": label})
+            }
+            "sources[].namespaces" | "kubernetes.namespaces" => {
+                json!({"type": ["string", "number"], "pattern": format!(r"^\*$|{label}")})
+            }
             _ => json!({"type": ["string", "number"]}),
         };
         let mut schema = match setting {

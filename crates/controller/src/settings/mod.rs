@@ -15,6 +15,7 @@ mod file;
 mod given;
 mod host;
 mod list;
+mod namespaces;
 mod notifications;
 pub(crate) mod options;
 mod parse;
@@ -27,6 +28,7 @@ mod source;
 mod tests;
 pub mod validated;
 
+pub use credentials::plain_http_server;
 pub use environment::Environment;
 pub use given::GivenSettings;
 pub use list::setting_flags;

@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use super::credentials::refuse_plain_http;
 use super::environment::Environment;
 use super::file::SettingsFile;
 use super::given::{GivenSettings, GivenValue, SettingOrigin};
 use super::host::{parse_page_url, resolve_host};
 use super::list::Setting;
+use super::namespaces::{self, NamespaceScope};
 use super::notifications::resolve_recipients;
 use super::parse::{
     Invalid, Parsed, parse_address, parse_bool, parse_branch, parse_history_limit, parse_image, parse_label,
@@ -25,8 +27,9 @@ use serin_engine::input::freeze::{Freeze, FreezeWindow};
 use serin_git::host::HostSettings;
 use serin_git::{Access, NetworkLimits, RepoAddress};
 use serin_manifest::Namespaces;
-use serin_measure::{Explanations, FailedAnswers, MetadataServices};
+use serin_measure::{Explanations, MetadataServices};
 use serin_report::status_branch::DEFAULT_PREFIX;
+use serin_report::transcripts::AnswersInGit;
 
 /// What the settings are used for. Commands need less than the daemon.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -116,6 +119,7 @@ pub fn load_host(
 ) -> Result<Option<HostSettings>, SettingProblems> {
     let mut resolver = Resolver::new(environment, SettingsUse::Repository);
     let host = resolve_host(&mut resolver, given, repo, git).map(|(host, _)| host);
+    refuse_plain_http(&mut resolver, given, &SettingOrigin::Default, host.iter().map(|host| host.url.as_str()));
     if resolver.problems.is_empty() { Ok(host) } else { Err(SettingProblems::new(resolver.problems)) }
 }
 
@@ -123,6 +127,7 @@ pub fn load_host(
 pub(super) struct Resolver<'a> {
     pub(super) environment: &'a Environment,
     pub(super) usage: SettingsUse,
+    pub(super) scope: NamespaceScope,
     /// Relative paths in the settings file start here.
     file_dir: PathBuf,
     pub(super) problems: Vec<SettingProblem>,
@@ -133,24 +138,38 @@ pub(super) struct Resolver<'a> {
 impl<'a> Resolver<'a> {
     fn new(environment: &'a Environment, usage: SettingsUse) -> Self {
         let (problems, warnings, values) = (Vec::new(), Vec::new(), Vec::new());
-        Self { environment, usage, file_dir: PathBuf::new(), problems, warnings, values }
+        Self {
+            environment,
+            usage,
+            scope: NamespaceScope::Unknown,
+            file_dir: PathBuf::new(),
+            problems,
+            warnings,
+            values,
+        }
     }
 
     /// Fields are resolved in the order in which `--print-config` prints them.
     fn settings(&mut self, flags: &GivenSettings, mut file: SettingsFile) -> Settings {
         let given = flags.clone().or(&file.general);
-        let cluster = self.cluster(&given);
+        let mut cluster = self.cluster(&given);
         let may_push = cluster != ClusterAccess::Simulated || self.value(&given, "allowPush", parse_bool);
         let cluster_name = self.cluster_name(&given, &cluster);
-        if cluster != ClusterAccess::Simulated && file.defaults.get("sources[].namespaces").is_none() {
-            // Objects in other namespaces would be applied but never corrected.
-            for namespace in given.all("kubernetes.namespaces") {
-                file.defaults.push(Setting::named("sources[].namespaces"), namespace.clone());
+        let mut watched = None;
+        if cluster != ClusterAccess::Simulated {
+            watched = self.namespaces(&given, "kubernetes.namespaces");
+            if self.usage == SettingsUse::Daemon || !file.sources.is_empty() {
+                self.scope = NamespaceScope::Watched(watched.clone());
             }
         }
         let recipients = std::mem::take(&mut file.recipients);
         let (origins, sources): (Vec<_>, Vec<_>) =
             resolve_sources(self, flags, file, &cluster_name).into_iter().unzip();
+        if let ClusterAccess::Kubernetes { namespaces, .. } = &mut cluster {
+            *namespaces = watched.clone().unwrap_or_else(|| namespaces::of_all(&sources));
+        }
+        let has_lease = cluster != ClusterAccess::Simulated && self.has_lease(&given);
+        let lease = (cluster != ClusterAccess::Simulated).then(|| self.lease(&given, watched.as_ref()));
         let settings = Settings {
             sources,
             mirror_dir: self.path(&given, "mirrorDir").unwrap_or_else(|| {
@@ -182,11 +201,12 @@ impl<'a> Resolver<'a> {
                 false => Explanations::Omitted,
             },
             answers: match self.value(&given, "quoteAnswers", parse_bool) {
-                true => FailedAnswers::Quoted,
-                false => FailedAnswers::Omitted,
+                true => AnswersInGit::Quoted,
+                false => AnswersInGit::Omitted,
             },
             workers: self.value(&given, "workers", parse_workers),
-            lease: self.lease(&given, &cluster),
+            lease: lease.clone().filter(|_| has_lease),
+            installation: lease,
             // Their files may exist only where the daemon runs.
             recipients: resolve_recipients(self, if self.usage == SettingsUse::Daemon { &recipients } else { &[] }),
             cluster,
@@ -208,7 +228,8 @@ impl<'a> Resolver<'a> {
         ClusterAccess::Kubernetes {
             context: self.optional(given, "kubernetes.context", parse_text),
             kubeconfig: self.path(given, "kubernetes.kubeconfig"),
-            namespaces: self.namespaces(given, "kubernetes.namespaces"),
+            // The caller sets them, because their default follows from the sources.
+            namespaces: Namespaces::Any,
         }
     }
 
@@ -281,20 +302,23 @@ impl<'a> Resolver<'a> {
     /// Two daemons of one cluster exclude each other only if they use the same Lease, so its
     /// default name is constant. Daemons that watch different namespaces are meant to run side by
     /// side; their Leases are in these namespaces.
-    fn lease(&mut self, given: &GivenSettings, cluster: &ClusterAccess) -> Option<LeaseSettings> {
-        let ClusterAccess::Kubernetes { namespaces, .. } = cluster else { return None };
-        if !self.value(given, "lease.enabled", parse_bool) {
-            self.refuse_flags(given, &["lease.name", "lease.namespace"], "lease.enabled");
-            return None;
-        }
-        let watched = match namespaces {
-            Namespaces::Any => None,
-            Namespaces::Only(names) => names.first().cloned(),
+    fn lease(&mut self, given: &GivenSettings, watched: Option<&Namespaces>) -> LeaseSettings {
+        let first = match watched {
+            Some(Namespaces::Only(names)) => names.first().cloned(),
+            Some(Namespaces::Any) | None => None,
         };
-        Some(LeaseSettings {
+        LeaseSettings {
             name: self.value(given, "lease.name", parse_label),
-            namespace: self.optional(given, "lease.namespace", parse_label).or(watched),
-        })
+            namespace: self.optional(given, "lease.namespace", parse_label).or(first),
+        }
+    }
+
+    fn has_lease(&mut self, given: &GivenSettings) -> bool {
+        let is_enabled = self.value(given, "lease.enabled", parse_bool);
+        if !is_enabled {
+            self.refuse_flags(given, &["lease.name", "lease.namespace"], "lease.enabled");
+        }
+        is_enabled
     }
 
     /// The value of a setting without a default.
@@ -347,14 +371,6 @@ impl<'a> Resolver<'a> {
             self.note(key, yaml, &last.origin);
         }
         values.iter().filter_map(|value| self.parse(key, value, &parse)).collect()
-    }
-
-    /// Namespaces; all of them if none are given.
-    pub(super) fn namespaces(&mut self, given: &GivenSettings, key: &str) -> Namespaces {
-        match self.list(given, key, parse_label) {
-            names if names.is_empty() => Namespaces::Any,
-            names => Namespaces::Only(names),
-        }
     }
 
     /// The absolute path that a setting names.

@@ -1,7 +1,7 @@
 //! The sources: those of the settings file, or the one that flags describe.
 
 use super::build::{parse_build, resolve_recipe};
-use super::credentials::{check_file, is_login, resolve_access};
+use super::credentials::{check_file, is_login, refuse_plain_http, resolve_access};
 use super::file::SettingsFile;
 use super::given::{GivenSettings, GivenValue, SettingOrigin};
 use super::host::resolve_host;
@@ -147,6 +147,9 @@ fn resolve_source(
         let why = "GitHub signs no merge with an ssh key, so `allowedSignersFile` would refuse it";
         resolver.warnings.push(format!("ignoring `host.merge` for {repo}: {why}"));
     }
+    let of_git = (repo.has_credentials() || access.has_secret() || host.is_some()).then(|| repo.redacted());
+    let receivers = of_git.as_deref().into_iter().chain(host.iter().map(|(host, _)| host.url.as_str()));
+    refuse_plain_http(resolver, &given, repo_origin, receivers);
     let access = Access { signing_key, allowed_signers, ..access };
     let options = SourceOptions { name: name?, adopt_from, ..options };
     Some(SourceSettings { repo, access, status_signing_key, revision: revision?, webhook, host, options })
@@ -157,10 +160,10 @@ fn resolve_source(
 fn resolve_options(resolver: &mut Resolver<'_>, given: &GivenSettings, cluster: &ClusterName) -> SourceOptions {
     let root = resolver.value(given, "sources[].path", parse_directory);
     let build = resolver.value(given, "sources[].build", parse_build);
-    let default_namespace = resolver.value(given, "sources[].defaultNamespace", parse_label);
+    let default_namespace: String = resolver.value(given, "sources[].defaultNamespace", parse_label);
     let kinds = resolver.list(given, "sources[].kinds", parse_kind_rule);
     let build = resolve_recipe(resolver, given, build, &kinds);
-    let namespaces = resolver.namespaces(given, "sources[].namespaces");
+    let namespaces = resolver.namespaces_of_source(given, &default_namespace);
     let service_accounts = resolver.list(given, "sources[].serviceAccounts", parse_allowed_account);
     SourceOptions {
         tenant: resolver.optional(given, "sources[].serviceAccount", parse_tenant_account),
@@ -234,9 +237,6 @@ pub(super) fn check_sources(resolver: &mut Resolver<'_>, settings: &Settings, or
                 refuse(format!("sources {other_name:?} and {name:?} contain the same files of {}", source.repo));
             }
         }
-        if options.adopt_from.contains(&options.name) {
-            refuse(format!("source {name:?} adopts from itself"));
-        }
         if let (Some(status), Revision::Branch(branch)) = (&settings.status_branch, &source.revision) {
             let (status, branch) = (status.name.as_str(), branch.as_str());
             if status == branch {
@@ -252,7 +252,7 @@ pub(super) fn check_sources(resolver: &mut Resolver<'_>, settings: &Settings, or
                 refuse(format!("source {name:?} may apply to namespace {namespace:?}, which is not watched"));
             }
         }
-        resolver.warnings.extend(warnings(source));
+        resolver.warnings.extend(read_only_warning(source));
         if source.webhook.is_some() && settings.listen.or(settings.webhook_listen).is_none() {
             resolver.warnings.push(format!("the webhook of source {name:?} has no effect with `listen: none`"));
         }
@@ -271,25 +271,11 @@ pub(super) fn refuse_remote_sources(resolver: &mut Resolver<'_>, settings: &Sett
     }
 }
 
-fn warnings(source: &SourceSettings) -> Vec<String> {
+fn read_only_warning(source: &SourceSettings) -> Option<String> {
     let name = source.options.name.as_str();
-    let mut warnings = Vec::new();
-    if !source.is_writable() && source.options.rules.decides {
-        let revision = if matches!(source.revision, Revision::Tag(_)) { "a tag" } else { "a commit" };
-        let effect = "so Serin cannot commit: candidates are not promoted";
-        warnings.push(format!("source {name:?} follows {revision}, {effect}"));
-    }
-    if source.repo.is_plain_http() && (source.repo.has_credentials() || source.access.has_secret()) {
-        warnings.push(format!("source {name:?} sends its credentials unencrypted to {}", source.repo));
-    }
-    if source.host.as_ref().is_some_and(|(host, _)| host.url.scheme() == "http" && !source.repo.is_plain_http()) {
-        warnings.push(format!("source {name:?} sends its token unencrypted to its git host"));
-    }
-    let namespace = &source.options.rules.default_namespace;
-    if !source.options.rules.grants_namespace(namespace) {
-        warnings.push(format!("source {name:?} may not apply to its default namespace {namespace:?}"));
-    }
-    warnings
+    let revision = if matches!(source.revision, Revision::Tag(_)) { "a tag" } else { "a commit" };
+    (!source.is_writable() && source.options.rules.decides)
+        .then(|| format!("source {name:?} follows {revision}, so Serin cannot commit: candidates are not promoted"))
 }
 
 fn is_below(inner: &str, outer: &str) -> bool {

@@ -78,6 +78,9 @@ fn two_flags_are_enough() {
         name: Serin # default
         email: serin@prod.invalid # default
       annotateOutcomes: false # default
+    lease:
+      enabled: true # default
+      name: serin # default
     mirrorDir: /home/ann/.cache/serin # default
     gitTimeout: 30s # default
     statusBranch:
@@ -92,11 +95,8 @@ fn two_flags_are_enough() {
     allowMetadataServices: false # default
     portForward: false # default
     quoteEvaluations: false # default
-    quoteAnswers: true # default
+    quoteAnswers: false # default
     workers: 32 # default
-    lease:
-      enabled: true # default
-      name: serin # default
     "#);
 }
 
@@ -221,7 +221,7 @@ fn every_flag_reaches_its_setting() {
     let defaults: Vec<_> = config.lines().filter_map(|line| line.strip_suffix(" # default")).collect();
     assert_eq!(
         defaults,
-        ["simulate: false", "- name: default", "  enabled: true", "allowMetadataServices: false", "  enabled: true"]
+        ["simulate: false", "- name: default", "  enabled: true", "  enabled: true", "allowMetadataServices: false"]
     );
 }
 
@@ -411,7 +411,6 @@ fn sources_that_collide_are_refused() {
         ("{name: a, repo: /r}, {name: b, repo: /r/, path: x}", "contain the same files"),
         ("{name: a, repo: /r, path: x/y}, {name: b, repo: /r.git, path: x}", "contain the same files"),
         ("{name: a, repo: /r, branch: serin/status/c}", "is also the branch of source \"a\""),
-        ("{name: a, repo: /r, adoptFrom: [a]}", "serin.yaml:2:11: source \"a\" adopts from itself"),
         ("{name: a, repo: /r, adoptFrom: [b]}, {name: b, repo: /s, adoptFrom: [a]}", "adopt from each other"),
         ("{name: a, repo: /r, branch: serin}", "git cannot store both branches"),
     ] {
@@ -422,6 +421,7 @@ fn sources_that_collide_are_refused() {
         "{name: a, repo: /r, path: x}, {name: b, repo: /r, path: xy}",
         "{name: a, repo: /r}, {name: b, repo: /r, branch: other}",
         "{name: a, repo: /r}, {name: b, repo: /s}",
+        "{name: a, repo: /r, adoptFrom: [a]}",
     ] {
         good(&[], Some(&file(sources)));
     }
@@ -533,12 +533,9 @@ fn probable_mistakes_are_warnings() {
 clusterName: c
 listen: none
 sources:
-- {name: a, repo: 'http://u:p@h/x', namespaces: [shop]}
 - {name: b, repo: /r, commit: 1111111111111111111111111111111111111111, webhook: {secretEnv: HOOK}}
 ";
     insta::assert_snapshot!(good(&[], Some(file)).warnings.join("\n"), @r#"
-    source "a" sends its credentials unencrypted to http://h/x
-    source "a" may not apply to its default namespace "default"
     source "b" follows a commit, so Serin cannot commit: candidates are not promoted
     the webhook of source "b" has no effect with `listen: none`
     "#);
@@ -721,5 +718,45 @@ fn a_flag_for_another_server_does_not_take_the_login_of_the_file_along() {
         // On the same server, a flag replaces the token and keeps the user.
         let access = source(&[&format!("--credentials-dir={dir}")]);
         assert!(access.token.is_none() && access.directory.is_some());
+    }
+}
+
+#[test]
+fn credentials_travel_unencrypted_only_to_this_machine_or_if_the_source_allows_it() {
+    let file = |source: &str| format!("clusterName: c\nsources: [{{name: a, {source}}}]");
+    let problems = bad(&[], Some(&file("repo: 'http://u:secret@h/x'")));
+    assert!(problems.contains("would travel unencrypted to http://h") && !problems.contains("secret"), "{problems}");
+    for source in [
+        "repo: 'http://u:p@h/x', allowPlainHttp: true",
+        "repo: 'http://h/x'",
+        "repo: 'http://u:p@127.0.0.1:3000/x'",
+        "repo: 'https://u:p@h/x'",
+    ] {
+        assert_eq!(good(&[], Some(&file(source))).warnings, [""; 0], "{source}");
+    }
+}
+
+#[test]
+fn a_source_reaches_only_the_namespaces_that_it_names_and_serin_watches_no_others() {
+    for (general, of_source, reached, watched) in [
+        ("", "", "default", "default team"),
+        ("", "defaultNamespace: shop", "shop", "shop team"),
+        ("", "namespaces: [shop]", "shop", "shop team"),
+        ("", "namespaces: [lab], defaultNamespace: shop", "lab shop", "lab shop team"),
+        ("", "namespaces: ['*']", "*", "*"),
+        ("kubernetes: {namespaces: ['*']}", "", "default", "*"),
+        ("kubernetes: {namespaces: [shop, team]}", "", "shop team", "shop team"),
+    ] {
+        let file = format!(
+            "clusterName: c\n{general}\nsources: [{{name: a, repo: /r, {of_source}}}, {{name: b, repo: /s, namespaces: [team]}}]"
+        );
+        let settings = good(&[], Some(&file)).settings;
+        let ClusterAccess::Kubernetes { namespaces, .. } = &settings.cluster else { panic!("{file}") };
+        let names = |namespaces: &serin_manifest::Namespaces| Vec::from_iter(namespaces.names()).join(" ");
+        assert_eq!(
+            [names(&settings.sources[0].options.rules.namespaces), names(namespaces)],
+            [reached, watched],
+            "{file}"
+        );
     }
 }

@@ -11,14 +11,15 @@ use url::Url;
 use super::options::{SourceOptions, signed};
 use crate::notification::RecipientSettings;
 use serin_base::ids::{BranchName, ClusterName};
-use serin_base::object::short_hash;
+use serin_base::object::{Kind, ObjectKey, short_hash};
 use serin_cluster::policy::{Policies, PolicyFile};
 use serin_engine::input::freeze::Freeze;
 use serin_git::host::{HostSettings, RequestPolicy};
 use serin_git::mirror::MirrorSettings;
 use serin_git::{Access, NetworkLimits, RepoAddress, Revision, TokenIssuer};
 use serin_manifest::Namespaces;
-use serin_measure::{Explanations, FailedAnswers, MetadataServices};
+use serin_measure::{Explanations, MetadataServices};
+use serin_report::transcripts::AnswersInGit;
 use serin_workload::MeshUse;
 
 /// How far a fetch may be moved from its interval, in percent either way, so that many daemons do
@@ -46,8 +47,8 @@ pub struct Settings {
     pub forwards_ports: bool,
     /// Whether commits quote why evaluations have failed.
     pub explanations: Explanations,
-    /// Whether the history has the answers to failed test conversations.
-    pub answers: FailedAnswers,
+    /// Whether git gets the answers to failed test conversations.
+    pub(crate) answers: AnswersInGit,
     /// Address of metrics, health checks and webhooks; `None`: no server.
     pub listen: Option<SocketAddr>,
     /// Address of webhooks; `None`: that of `listen`.
@@ -69,6 +70,9 @@ pub struct Settings {
     pub(crate) workers: usize,
     /// The Lease for leader election; `None`: this Serin always leads.
     pub lease: Option<LeaseSettings>,
+    /// The Lease that names this installation, also without leader election. `None`: the cluster is
+    /// simulated.
+    pub(crate) installation: Option<LeaseSettings>,
     /// Who gets notifications.
     pub recipients: Vec<RecipientSettings>,
 }
@@ -94,6 +98,12 @@ pub struct LeaseSettings {
     pub name: String,
     /// Its namespace; `None`: that of the pod, or of the kubeconfig's context.
     pub namespace: Option<String>,
+}
+
+impl LeaseSettings {
+    pub(crate) fn key(&self, default_namespace: &str) -> ObjectKey {
+        ObjectKey::new(Kind::LEASE, self.namespace.as_deref().unwrap_or(default_namespace), &self.name)
+    }
 }
 
 /// The cluster, and how to connect to it.

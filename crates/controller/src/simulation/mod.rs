@@ -45,6 +45,7 @@ use serin_manifest::Namespaces;
 use serin_manifest::decision::by_hand;
 use serin_measure::SimulatedMetrics;
 use serin_measure::source::MetricSource;
+use serin_report::transcripts::AnswersInGit;
 use serin_revert::render::{BuiltCommits, Overlay};
 use serin_workload::WorkloadSettings;
 
@@ -68,11 +69,13 @@ pub struct Simulation {
     /// The config branch.
     pub branch: BranchName,
     pub controller: Controller,
+    /// The settings of the next restart.
+    pub options: ControllerOptions,
     /// What the controller looks at next, and when.
     pub queue: WorkQueue<Task>,
     /// How often Serin reconciles everything. Without faults, it never has to.
     pub resync_interval: Duration,
-    sources: Vec<SourceOptions>,
+    pub sources: Vec<SourceOptions>,
     host: Option<(Arc<SimulatedHost>, RequestPolicy)>,
     changes: BoxStream<'static, ObjectKey>,
     measured: BoxStream<'static, AgentKey>,
@@ -107,10 +110,11 @@ impl Simulation {
         sources: Vec<SourceOptions>,
     ) -> Self {
         let (cluster, metrics) = (Arc::new(cluster), Arc::new(SimulatedMetrics::new()));
-        let controller = controller(&clock, &cluster, &metrics, &repository, &sources, None);
+        let controller = controller(default_options(), &clock, &cluster, &metrics, &repository, &sources, None);
         Self {
             measured: controller.measured_agents(),
             controller,
+            options: default_options(),
             queue: WorkQueue::default(),
             changes: cluster.changes(),
             failures: BTreeMap::new(),
@@ -242,8 +246,15 @@ impl Simulation {
     pub fn restart(&mut self) {
         self.cluster.restart();
         self.repository = self.repository.following(Revision::Branch(self.branch.clone()));
-        self.controller =
-            controller(&self.clock, &self.cluster, &self.metrics, &self.repository, &self.sources, self.host.as_ref());
+        self.controller = controller(
+            self.options.clone(),
+            &self.clock,
+            &self.cluster,
+            &self.metrics,
+            &self.repository,
+            &self.sources,
+            self.host.as_ref(),
+        );
         self.measured = self.controller.measured_agents();
         self.queue = WorkQueue::default();
         self.failures.clear();
@@ -346,7 +357,20 @@ impl Simulation {
     }
 }
 
+fn default_options() -> ControllerOptions {
+    ControllerOptions {
+        cluster_name: ClusterName::new("simulation"),
+        installation: None,
+        answers: AnswersInGit::default(),
+        namespaces: Namespaces::Any,
+        workload: Arc::new(WorkloadSettings::default()),
+        freeze: None,
+        history_limit: None,
+    }
+}
+
 fn controller(
+    options: ControllerOptions,
     clock: &Arc<SimulatedClock>,
     cluster: &Arc<SimulatedCluster>,
     metrics: &Arc<SimulatedMetrics>,
@@ -362,13 +386,6 @@ fn controller(
         source.host = host
             .map(|(host, policy)| SourceHost::new("github", Arc::clone(host) as _, *policy, Arc::clone(&allowance)));
         Arc::new(source)
-    };
-    let options = ControllerOptions {
-        cluster_name: ClusterName::new("simulation"),
-        namespaces: Namespaces::Any,
-        workload: Arc::new(WorkloadSettings::default()),
-        freeze: None,
-        history_limit: None,
     };
     let (cluster, clock) = (Arc::clone(cluster) as Arc<dyn Cluster>, Arc::clone(clock) as Arc<dyn Clock>);
     let metrics = Arc::clone(metrics) as Arc<dyn MetricSource>;

@@ -13,4 +13,4 @@ pub mod page;
 pub mod read;
 mod routes;
 
-pub use routes::page_routes;
+pub use routes::{page_routes, secret_page_routes};

@@ -31,6 +31,12 @@ pub fn page_routes(reader: PageReader, public: Option<&Url>) -> Router {
     Router::new().fallback(answer).with_state((Arc::new(reader), host))
 }
 
+/// The routes below a secret `path`, for a port that has no other protection.
+pub fn secret_page_routes(reader: PageReader, path: &str) -> Router {
+    let refusal = async || (StatusCode::FORBIDDEN, "unknown address\n  hint: open the URL that serin ui has printed\n");
+    Router::new().nest_service(path.trim_end_matches('/'), page_routes(reader, None)).fallback(refusal)
+}
+
 async fn answer(State((reader, host)): State<(Arc<PageReader>, Option<String>)>, request: Request) -> Response {
     let (request, _) = request.into_parts();
     let mut response = match guard::refusal(&request.method, &request.headers, host.as_deref()) {

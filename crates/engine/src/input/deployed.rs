@@ -110,6 +110,8 @@ pub struct ToolObjects {
     pub claims: Vec<Arc<Object>>,
     /// The objects and keys that stable pods need, and that were deleted.
     pub lost: BTreeSet<String>,
+    /// The pods of `deployment`, while it has floating tags and stable does not exist.
+    pub own_pods: Vec<Arc<Object>>,
 }
 
 impl ToolObjects {

@@ -50,9 +50,10 @@ impl Release {
         self.values.keys().filter(|name| self.values.get(*name) != stable.values.get(*name))
     }
 
-    fn title(&self) -> String {
+    /// Names it, with the values of `names`.
+    fn title<'a>(&self, names: impl Iterator<Item = &'a String>) -> String {
         let files = self.files.iter().map(|digest| format!("files {digest:.7}"));
-        let values = self.values.iter().map(|(name, digest)| format!("{name} {digest:.7}"));
+        let values = names.filter_map(|name| Some(format!("{name} {:.7}", self.values.get(name)?)));
         let parts: Vec<String> = self.images.iter().cloned().chain(files).chain(values).collect();
         if parts.is_empty() { self.pack.clone() } else { format!("{} with {}", self.pack, parts.join(" and ")) }
     }
@@ -125,20 +126,21 @@ pub(crate) fn why_held(agent: &AgentContext<'_>, candidate: &AgentVersion) -> Op
         });
     };
     // A misspelt name would hold nothing.
-    let unknown =
-        some_of(rule.compare.iter().filter(|name| release.values[*name] == UNSET && stable.values[*name] == UNSET));
+    let unknown = some_of(
+        rule.compare.iter().flatten().filter(|name| release.values[*name] == UNSET && stable.values[*name] == UNSET),
+    );
     if !unknown.is_empty() {
         return Some(WaitReason::CannotStart(format!(
             "`after.compare` has {unknown}, but the pods have no such variable with a `value`, ConfigMap or key"
         )));
     }
-    if release == stable {
+    if release.is_tried_by(&stable, &stable) && release.files == stable.files {
         return None;
     }
     let is_release = |other: &Release| release.is_tried_by(other, &stable);
     let held_for = |what: String, why: String, until| {
         Some(WaitReason::EarlierStage {
-            message: format!("{} not started: {why}", release.title()),
+            message: format!("{} not started: {why}", release.title(release.new_names(&stable))),
             what,
             until,
             has_rejected: false,
@@ -171,7 +173,10 @@ pub(crate) fn why_held(agent: &AgentContext<'_>, candidate: &AgentVersion) -> Op
         }
         _ if ran.is_some() => format!("{other} has replaced it before it ran there for {soak}"),
         _ if past.is_some() => {
-            let message = format!("{} not started: {waiting}; it was rolled back there", release.title());
+            let message = format!(
+                "{} not started: {waiting}; it was rolled back there",
+                release.title(release.new_names(&stable))
+            );
             return Some(WaitReason::EarlierStage {
                 message,
                 what: promotion,
@@ -182,7 +187,11 @@ pub(crate) fn why_held(agent: &AgentContext<'_>, candidate: &AgentVersion) -> Op
         Some(run) if release.new_names(&stable).any(|name| !run.release.values.contains_key(name)) => {
             format!("{waiting}; add the same `after` to its manifest, so that it records the compared values")
         }
-        Some(run) => format!("{waiting}; it runs {}", run.release.title()),
+        Some(run) if rule.compare.is_none() && release.new_names(&stable).next().is_some() => format!(
+            "{waiting}; it runs {}; if these values differ between environments, list only the others in `after.compare`",
+            run.release.title(release.new_names(&stable))
+        ),
+        Some(run) => format!("{waiting}; it runs {}", run.release.title(release.new_names(&stable))),
         None => format!("{waiting}; it has not had all of its pods yet, or has no steps"),
     };
     held(why, Some(again_at))

@@ -60,7 +60,6 @@ pub(super) fn conversation_request(
         config_map: query.config_map(&agent.key.namespace).map(find).transpose()?,
         judge: judge.map(find).transpose()?,
         stable_prompt: if query.includes_prompt() { stable_prompt(agent) } else { None },
-        condition: Some(metric.condition.clone()),
         known_failures: None,
         waived: WaivedTests::default(),
         remembered: None,

@@ -5,7 +5,7 @@
 //! | The new candidate | The inherited pods |
 //! |---|---|
 //! | is behind its readiness gate, or is rolled back | serve, as many as stable lacks |
-//! | finds no room in a quota | give up one pod, if the candidate is no larger |
+//! | finds no room in a quota | give up one pod, but not the last, if the candidate is no larger |
 //! | has traffic | are replaced by the rolling update |
 //!
 //! A Service selector cannot hide a part of a Deployment. Without a gate, the new candidate
@@ -75,7 +75,9 @@ pub(super) fn room_check_at(agent: &AgentContext<'_>, state: &RolloutState) -> O
     let would_fit = agent.inherited_pods.iter().all(|pod| fits_in_place_of(spec, pod.object.spec()));
     // Without a record of it, each evaluation would give up another pod.
     let can_record = !agent.world.server.refused_applies.contains_key(&ObjectKey::agent_rollout(&agent.key));
-    let can_make_room = can_record && state.pods.inherited?.at_most.is_none() && agent.ready_inherited_pods() > 0;
+    let of_stable = agent.stable_deployment.as_ref().map_or(0, |stable| stable.available);
+    let has_spare_pod = agent.ready_inherited_pods() > 0 && agent.ready_inherited_pods() + of_stable > 1;
+    let can_make_room = can_record && state.pods.inherited?.at_most.is_none() && has_spare_pod;
     (has_no_room && would_fit && can_make_room).then(|| after(rollout.started_at, OUTDATED_REFUSAL))
 }
 

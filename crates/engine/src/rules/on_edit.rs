@@ -195,6 +195,23 @@ pub(crate) fn prove_complete(agent: &AgentContext<'_>, state: &mut RolloutState)
     }
 }
 
+/// Keeps the previous version in stable during the rollout of a hotfix, if a person has returned
+/// the pods of a suspended agent to it. The last proven version is the one that they have undone.
+pub(crate) fn keep_manual_rollback(agent: &AgentContext<'_>, state: &mut RolloutState) {
+    let has_edit = matches!(&agent.world.origin, AgentOrigin::Git(git) if git.edit.is_some());
+    let running = agent.stable_deployment.as_ref().and_then(|stable| stable.digest.as_ref());
+    let namespace = &agent.key.namespace;
+    let mut earlier = state.proven_versions();
+    earlier.pop();
+    let previous = earlier.into_iter().find(|version| Some(&version.digest(namespace)) == running);
+    if let Some(previous) = previous
+        && has_edit
+        && state.active.is_none()
+    {
+        state.prove(&previous, namespace);
+    }
+}
+
 /// Notices that the spec has returned to a proven version.
 pub(crate) fn note_return(agent: &AgentContext<'_>, state: &mut RolloutState) {
     if state.is_proven(&agent.stable.written, &agent.key.namespace) {

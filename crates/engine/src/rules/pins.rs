@@ -3,7 +3,10 @@
 //! A recorded digest never changes, so stable gets another image only through a rollout.
 //! `writes/pod_template.rs` decides when a Deployment gets its digests.
 
+use std::sync::Arc;
+
 use serde_json::Value;
+use serin_base::object::{Object, items};
 
 use crate::input::context::AgentContext;
 use crate::input::pod::Pod;
@@ -14,6 +17,9 @@ use serin_workload::AgentSide;
 
 pub(super) fn learn_stable(agent: &AgentContext<'_>, record: &mut ImageRecord) {
     let side = AgentSide::Stable;
+    if agent.stable_deployment.is_none() && record.pins_of(&agent.stable.digest).is_empty() {
+        record.pins.insert(agent.stable.digest.clone(), of_own_pods(agent));
+    }
     if let Some(observed) = observed(agent, side, &agent.stable) {
         let recorded = record.pins_of(&agent.stable.digest);
         // A first version that has never had all its pods may need a corrected image.
@@ -26,6 +32,21 @@ pub(super) fn learn_stable(agent: &AgentContext<'_>, record: &mut ImageRecord) {
         record.pins.insert(agent.stable.digest.clone(), pins);
     }
     learn_aliases(agent, record);
+}
+
+/// The digests that the app's own ready pods run. The first stable pods start from them, so that
+/// no restart of a container pulls a tag that has moved.
+fn of_own_pods(agent: &AgentContext<'_>) -> ImagePins {
+    let template = agent.stable.written.pod_template();
+    let images = |spec: &Value| Vec::from_iter(items(&spec["containers"]).map(|container| container["image"].clone()));
+    let runs_template = |pod: &&Arc<Object>| {
+        let is_ready = pod.condition("Ready").is_some_and(|ready| ready["status"] == "True");
+        let running = images(pod.spec());
+        is_ready && !pod.is_terminating() && images(&template["spec"]).iter().all(|image| running.contains(image))
+    };
+    let pods = agent.world.other_tool.iter().flat_map(|objects| &objects.own_pods).filter(runs_template);
+    let newest = pods.max_by_key(|pod| pod.text("/metadata/creationTimestamp"));
+    newest.map(|pod| ImagePins::reported_by(pod, &template)).unwrap_or_default()
 }
 
 pub(super) fn learn_candidate(agent: &AgentContext<'_>, candidate: &AgentVersion, record: &mut ImageRecord) {

@@ -16,8 +16,10 @@ use crate::state::StableVersion;
 use crate::state::active::{ActiveRollout, Baseline, OnTrial};
 use crate::state::candidates::{CandidateVersion, RejectedCandidate};
 use crate::state::recorded::RolloutState;
+use serin_api::Step;
 use serin_api::{Version, names};
 use serin_base::ids::RolloutId;
+use serin_base::ids::Weight;
 use serin_base::object::{Kind, ObjectKey};
 use serin_workload::AgentSide;
 
@@ -169,7 +171,16 @@ fn why_not_started(
     if let Some(held) = after::why_held(agent, candidate) {
         return Some(held);
     }
-    // 11. The agent may have pods.
+    // 11. Steps that begin without traffic can keep users from the candidate. In an outage, they
+    //     are better off with it.
+    let begins_with_traffic = matches!(agent.steps().first(), Some(Step::SetWeight(weight)) if *weight > Weight::ZERO);
+    if let Some(why) = &agent.world.telling.neighbours.gate_bypass
+        && !begins_with_traffic
+        && !needs_substitute
+    {
+        return Some(WaitReason::CannotStart(format!("{why}, or begin the steps with a weight above 0")));
+    }
+    // 12. The agent may have pods.
     if agent.is_switched_off() {
         return Some(WaitReason::SwitchedOff);
     }

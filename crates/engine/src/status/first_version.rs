@@ -4,6 +4,7 @@
 use super::problem::StatusProblem;
 use super::release_check;
 use crate::input::context::AgentContext;
+use crate::rules::running::UNANSWERED_ATTEMPTS;
 use crate::state::candidates::{CandidateVersion, RejectedCandidate};
 use crate::state::check::CheckOutcome;
 use crate::state::recorded::RolloutState;
@@ -27,10 +28,15 @@ pub(super) fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<
     Some(StatusProblem::new(Reason::FirstVersionFailed, message).then(action))
 }
 
+/// The problem of a first version whose tests keep giving no result.
+pub(super) fn untested(state: &RolloutState) -> Option<StatusProblem> {
+    let test = state.pods.running.first_test.as_ref().filter(|test| test.attempts >= UNANSWERED_ATTEMPTS)?;
+    let CheckOutcome::NotRun(why) = &test.result else { return None };
+    let message = format!("the first version could not be tested ({why})");
+    Some(StatusProblem::new(Reason::NotTested, message).then("correct the tests or their credentials"))
+}
+
 pub(super) fn warning(state: &RolloutState) -> Option<String> {
-    if let Some(CheckOutcome::NotRun(why)) = result(state) {
-        return Some(format!("the first version could not be tested ({why})"));
-    }
     match &state.pods.running.retest.as_ref()?.result {
         CheckOutcome::NotRun(why) => Some(format!("stable could not be tested after the rollback ({why})")),
         CheckOutcome::Tolerated(why) => Some(format!("stable missed some cases after the last rollback ({why})")),
@@ -42,8 +48,12 @@ pub(super) fn pending_test(agent: &AgentContext<'_>, state: &RolloutState) -> Op
     if state.active.is_some() || agent.total_replicas() == 0 || agent.is_app_deleted() {
         return None;
     }
-    if result(state) == Some(&CheckOutcome::Pending) {
-        return Some("testing the first version".to_owned());
+    match result(state) {
+        Some(CheckOutcome::Pending) => return Some("testing the first version".to_owned()),
+        Some(CheckOutcome::NotRun(why)) if untested(state).is_none() => {
+            return Some(format!("testing the first version again, after an error ({why})"));
+        }
+        Some(_) | None => {}
     }
     let retest = state.pods.running.retest.as_ref();
     if retest.is_some_and(|retest| retest.attempts == 0 && !matches!(retest.result, CheckOutcome::NotRun(_))) {

@@ -14,10 +14,13 @@ use crate::state::routing::{Replicas, Routing};
 use serin_api::conditions::{ConditionType, Reason};
 use serin_api::neighbours::{REREAD_ADVICE, reread_config_maps};
 use serin_api::version::{OnEdit, WORKLOAD_TEMPLATE};
-use serin_api::workload::{pod_source, revert_paths};
+use serin_api::workload::{adopts_objects, pod_source, revert_paths};
 use serin_base::ids::Weight;
 use serin_base::object::fields::changed_leaves;
 use serin_base::text::{counted, some_of};
+
+const NO_ANALYSIS: &str = "not guarded: no analysis can fail a release, so Serin promotes each one whose pods start; \
+                           add one with `serin init --agent`";
 
 /// The condition `Guarded`. `None`: there is nothing to say, or `Synced` has the problem.
 pub(super) fn condition(agent: &AgentContext<'_>, state: &RolloutState) -> Option<Condition> {
@@ -28,7 +31,10 @@ pub(super) fn condition(agent: &AgentContext<'_>, state: &RolloutState) -> Optio
     objects.deployment.as_ref()?;
     // An agent that is in no source never gets the template.
     pod_source(&agent.world.agent).template()?;
-    let scope = if state.release_check().is_some() {
+    let is_measured = is_measured(agent);
+    let scope = if !is_measured {
+        NO_ANALYSIS
+    } else if state.release_check().is_some() {
         "the pod template and its ConfigMaps are guarded; the rest of a release is checked after users get it"
     } else {
         "the pod template and its ConfigMaps are guarded; \
@@ -43,7 +49,21 @@ pub(super) fn condition(agent: &AgentContext<'_>, state: &RolloutState) -> Optio
         sentences.push(format!("the last commit to `revertPaths` may not be deployed, because {why}"));
     }
     let message = sentences.join("; warning: ");
-    Some(Condition::is_true(ConditionType::Guarded, Reason::Following, message))
+    Some(if is_measured {
+        Condition::is_true(ConditionType::Guarded, Reason::Following, message)
+    } else {
+        Condition::is_false(ConditionType::Guarded, Reason::NoAnalysis, message)
+    })
+}
+
+/// Whether a metric can fail a release. A template that is not known yet may have one.
+fn is_measured(agent: &AgentContext<'_>) -> bool {
+    let can_fail = |template: &str| {
+        let found = agent.world.analysis.templates.as_ref().and_then(|all| all.get(template)?.as_ref().ok());
+        let metrics = found.and_then(|template| template.spec()["metrics"].as_array());
+        metrics.is_none_or(|metrics| metrics.iter().any(|metric| metric["dryRun"] != true))
+    };
+    agent.rollout_spec().is_some_and(|rollout| rollout.analyses().any(|(_, step)| can_fail(&step.template)))
 }
 
 pub(super) fn problem(agent: &AgentContext<'_>, objects: &ToolObjects, state: &RolloutState) -> Option<StatusProblem> {
@@ -64,7 +84,8 @@ pub(super) fn problem(agent: &AgentContext<'_>, objects: &ToolObjects, state: &R
         return Some(outage);
     }
     let pods = Deployment::read(objects.deployment.as_ref()?).desired;
-    Some(if let Some(problem) = first_version::problem(agent, state).or_else(|| release_check::problem(agent, state)) {
+    let of_first_version = first_version::problem(agent, state).or_else(|| first_version::untested(state));
+    Some(if let Some(problem) = of_first_version.or_else(|| release_check::problem(agent, state)) {
         problem
     } else if state.has_futile_revert() {
         StatusProblem::new(
@@ -94,8 +115,7 @@ pub(super) fn problem(agent: &AgentContext<'_>, objects: &ToolObjects, state: &R
     } else if OnEdit::of(live) != OnEdit::RolloutAll {
         StatusProblem::new(
             Reason::NotRolledOut,
-            "not guarded: changes reach all pods at once; set `rollout.preset: safe`, without `serin.dev/on-edit`"
-                .to_owned(),
+            "not guarded: changes reach all pods at once; remove `rollout.preset` and `serin.dev/on-edit`".to_owned(),
         )
     } else {
         delivery::failure(agent, state)?
@@ -125,9 +145,13 @@ fn warnings(agent: &AgentContext<'_>) -> Vec<String> {
     warnings
 }
 
-/// An adopted Deployment has the condition only for its warnings.
+/// An adopted Deployment has the condition only for its warnings, or if nothing guards it.
 fn of_adopted(agent: &AgentContext<'_>) -> Option<Condition> {
     let warnings = &agent.world.telling.neighbours.warnings;
+    if adopts_objects(&agent.world.agent) && !is_measured(agent) {
+        let sentences = Vec::from_iter([NO_ANALYSIS].into_iter().chain(warnings.iter().map(String::as_str)));
+        return Some(Condition::is_false(ConditionType::Guarded, Reason::NoAnalysis, sentences.join("; warning: ")));
+    }
     if warnings.is_empty() || OnEdit::of(&agent.world.agent) != OnEdit::RolloutAll {
         return None;
     }

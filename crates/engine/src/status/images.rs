@@ -21,7 +21,7 @@ pub(super) fn warnings(agent: &AgentContext<'_>, state: &RolloutState) -> Vec<St
                 "image {tag} is not guarded if its tag moves, because no stable pod reports a digest of that repository"
             )
         } else {
-            format!("image {tag} is not guarded if its tag moves; set `rollout.preset: safe`")
+            format!("image {tag} is not guarded if its tag moves; remove `rollout.preset`")
         });
     }
     let running = pins.or(pins::written(agent, AgentSide::Stable));

@@ -6,7 +6,7 @@ use super::plan::SyncPlan;
 use crate::Desired;
 use serin_base::object::ObjectKey;
 
-/// A sync may always delete this many objects, so that a small source can be emptied.
+/// A sync may always delete this many objects, unless that empties the source.
 const ALWAYS_ALLOWED: usize = 10;
 
 /// The trailer of a commit that allows a large deletion. Its value is the number of objects.
@@ -24,7 +24,9 @@ pub fn stop_large_prune(
     confirmed: Option<&str>,
 ) -> Option<String> {
     let deleted = plan.deletes.len();
-    if deleted <= ALWAYS_ALLOWED {
+    // A wrong `path` or a moved directory looks the same.
+    let is_emptied = desired.objects.is_empty() && desired.invalid.is_empty();
+    if deleted == 0 || deleted <= ALWAYS_ALLOWED && !is_emptied {
         return None;
     }
     let all = deleted + number_of_others(plan, desired);
@@ -35,10 +37,12 @@ pub fn stop_large_prune(
         return None;
     }
     plan.prune_suspended.extend(plan.deletes.drain(..).map(|(key, _)| key));
-    Some(format!(
-        "{deleted} of {all} objects are gone from git, which may be a mistake, so none is deleted; to delete them, push \
-         a commit with the trailer \"{CONFIRM_PRUNE}: {deleted}\""
-    ))
+    let gone = if is_emptied {
+        "the source's path is empty or missing, which may be a mistake, so no object is deleted".to_owned()
+    } else {
+        format!("{deleted} of {all} objects are gone from git, which may be a mistake, so none is deleted")
+    };
+    Some(format!("{gone}; to delete them, push a commit with the trailer \"{CONFIRM_PRUNE}: {deleted}\""))
 }
 
 /// The number of objects in git, without those that have only moved to another namespace: a typo in
@@ -87,7 +91,8 @@ mod tests {
 
     #[test]
     fn more_than_half_of_a_source_is_deleted_only_if_it_is_small() {
-        assert!(!is_stopped(10, 0, 50, None));
+        assert!(!is_stopped(10, 1, 50, None));
+        assert!(is_stopped(1, 0, 50, None));
         assert!(is_stopped(11, 0, 50, None));
         assert!(is_stopped(11, 10, 50, None));
         assert!(!is_stopped(11, 11, 50, None));

@@ -4,7 +4,9 @@ use serde_json::{Value, json};
 
 use crate::apply::hand_over::{HELM_NAMESPACE, HELM_RELEASE};
 use crate::apply::managed_fields::{applied_fields, take_entries};
-use serin_api::names::{APPLIED_ANNOTATION, MANAGED_BY_LABEL, SOURCE_LABEL, STANDALONE_LABEL, TRACKING_ANNOTATION};
+use serin_api::names::{
+    APPLIED_ANNOTATION, INSTALLATION_ANNOTATION, MANAGED_BY_LABEL, SOURCE_LABEL, STANDALONE_LABEL, TRACKING_ANNOTATION,
+};
 use serin_base::object::fields::put;
 use serin_base::object::{FieldManager, MergePatch, Object, Part};
 
@@ -32,7 +34,8 @@ pub fn leave(live: &Object, next: NextTool<'_>) -> Option<MergePatch> {
     // The manifest of an autoscaled Deployment lacks `replicas`. Its owner would reset it to 1.
     put(metadata["managedFields"].as_array_mut()?.last_mut()?, "/fieldsV1/f:spec/f:replicas", &Value::Null);
     metadata["labels"] = json!({SOURCE_LABEL: null, STANDALONE_LABEL.0: null});
-    metadata["annotations"] = json!({APPLIED_ANNOTATION: null, TRACKING_ANNOTATION: null});
+    metadata["annotations"] =
+        json!({APPLIED_ANNOTATION: null, INSTALLATION_ANNOTATION: null, TRACKING_ANNOTATION: null});
     if let NextTool::Helm { release, namespace } = next {
         metadata["labels"][MANAGED_BY_LABEL.0] = "Helm".into();
         metadata["annotations"][HELM_RELEASE] = release.into();

@@ -11,6 +11,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use super::installation::Installation;
 use crate::rules::Rules;
 use crate::{Desired, KindRule, SkippedObjects};
 use serin_api::names::{SOURCE_LABEL, TRACKING_ANNOTATION};
@@ -21,6 +22,8 @@ use serin_base::object::{Object, ObjectKey};
 #[derive(Clone, Debug)]
 pub struct SourceView<'a> {
     pub source: &'a SourceName,
+    /// `None` in a command or a simulation, which takes each installation for its own.
+    pub installation: Option<&'a Installation>,
     /// The sources whose objects it takes over.
     pub adopts_from: &'a [SourceName],
     /// Which objects it may apply.
@@ -155,6 +158,24 @@ impl<'a> SourceViews<'a> {
             Some(Contains::Unreadable) => ", which may still contain it in a file that cannot be parsed".to_owned(),
         };
         Some(format!("{key} belongs to source {owner}{why}"))
+    }
+
+    pub(crate) fn installation_of(&self, source: &SourceName) -> Option<&'a Installation> {
+        self.find(source.as_str())?.installation
+    }
+
+    /// Why `source` must not take a `live` object from another installation. `None` if it may.
+    pub(crate) fn installation_refusal(&self, live: &Object, source: &SourceName) -> Option<String> {
+        let rival = self.installation_of(source)?.rival_of(live)?;
+        let owner = tracked_by(live)?;
+        let adopts = self.find(source.as_str())?.adopts(owner);
+        (!adopts).then(|| {
+            format!(
+                "{} belongs to the installation with the Lease {rival}; to take it over, set adoptFrom: [{owner}] in \
+                 source {source}",
+                live.key()
+            )
+        })
     }
 
     /// Why `source` must not take over an existing object that belongs to no source. `None` if it

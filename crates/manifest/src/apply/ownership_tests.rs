@@ -79,6 +79,7 @@ impl Source {
             rules: Cow::Borrowed(rules),
             desired,
             skipped: None,
+            installation: None,
             was_tried: *was_tried,
             is_behind: *is_behind,
         }

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use imbl::OrdSet;
 use serde_json::json;
 
+use super::installation::Installation;
 use crate::apply::added_fields::without_omitted_fields;
 use crate::apply::difference::{Difference, add_hash, difference};
 use crate::apply::earlier_managers::with_earlier_fields;
@@ -17,14 +18,16 @@ use crate::apply::ownership::{ObjectOwner, SourceViews, tracked_by, tracking_id}
 use crate::apply::packs_in_use::PackEdit;
 use crate::apply::protected_fields::has_changed_values;
 use serin_api::names::{
-    APPLIED_ANNOTATION, APPLIED_BY_ANNOTATION, ON_DELETE_ANNOTATION, SOURCE_LABEL, TAKEN_OVER_ANNOTATION,
-    TRACKING_ANNOTATION,
+    APPLIED_ANNOTATION, APPLIED_BY_ANNOTATION, INSTALLATION_ANNOTATION, ON_DELETE_ANNOTATION, SOURCE_LABEL,
+    TAKEN_OVER_ANNOTATION, TRACKING_ANNOTATION,
 };
 use serin_api::other_tools::is_kept;
 use serin_base::ids::{SourceName, Uid};
 use serin_base::object::{
     Apply, CONTROLLER_ANNOTATION, Expect, FieldManager, Kind, MergePatch, Object, ObjectKey, Part,
 };
+
+const UNMARKED: &str = "it may belong to another installation; if not, delete it with kubectl";
 
 /// Whether a sync deletes objects that are gone from git.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -146,6 +149,7 @@ pub fn plan_sync<'a>(
 ) -> SyncPlan {
     let live: BTreeMap<ObjectKey, &Arc<Object>> = live.iter().map(|object| (object.key(), object)).collect();
     let desired: BTreeMap<&ObjectKey, Arc<Object>> = desired.into_iter().collect();
+    let installation = sources.installation_of(source);
     let mut plan = SyncPlan::default();
     for (key, object) in desired.iter().filter(|(key, _)| !invalid.contains(**key)) {
         let live = live.get(key).map(|live| live.as_ref());
@@ -165,11 +169,13 @@ pub fn plan_sync<'a>(
         }
         let is_foreign = live.is_some() && tracked.is_none();
         let adoption_refusal = || sources.adoption_refusal(key, source).filter(|_| is_foreign);
-        if let Some(why) = sources.refusal(key, tracked, source).or_else(adoption_refusal) {
+        let of_installation = live.and_then(|live| sources.installation_refusal(live, source));
+        let refusal = of_installation.or_else(|| sources.refusal(key, tracked, source)).or_else(adoption_refusal);
+        if let Some(why) = refusal {
             plan.refused.push(SkippedObject { key: (*key).clone(), why });
             continue;
         }
-        let written = as_applied(object, live, key, source);
+        let written = as_applied(object, live, key, source, installation);
         let with_split = live.and_then(|live| with_fields_of_rollouts(&written, live, rollouts));
         let is_unchanged = |live: &Object| match &with_split {
             Some(route) => is_applied(&without_patched_lists(route, live), live),
@@ -192,8 +198,13 @@ pub fn plan_sync<'a>(
         if is_in_git || object.is_terminating() || !is_of_source(object, key, source) {
             continue;
         }
+        if installation.is_some_and(|own| own.rival_of(object).is_some()) {
+            continue;
+        }
         let Some(uid) = object.uid() else { continue };
-        match (sources.prune_refusal(key, source), prune) {
+        let is_unmarked = installation.is_some_and(|own| !own.has_marked(object));
+        let may_be_foreign = is_unmarked.then(|| UNMARKED.to_owned());
+        match (sources.prune_refusal(key, source).or(may_be_foreign), prune) {
             (Some(why), _) => plan.kept.push(SkippedObject { key: key.clone(), why }),
             (None, Prune::Allowed) if is_kept(object) || sources.skips(key, source) => {
                 plan.releases.extend(release(object));
@@ -230,7 +241,8 @@ pub fn is_of_source(live: &Object, key: &ObjectKey, source: &SourceName) -> bool
 
 /// The patch after which a live object belongs to no source.
 pub(super) fn release(live: &Object) -> Option<MergePatch> {
-    let annotations = [TRACKING_ANNOTATION, APPLIED_ANNOTATION, ON_DELETE_ANNOTATION, TAKEN_OVER_ANNOTATION];
+    let annotations =
+        [INSTALLATION_ANNOTATION, TRACKING_ANNOTATION, APPLIED_ANNOTATION, ON_DELETE_ANNOTATION, TAKEN_OVER_ANNOTATION];
     let annotations: BTreeMap<&str, ()> = annotations.into_iter().map(|name| (name, ())).collect();
     let patch = json!({"metadata": {"labels": {SOURCE_LABEL: null}, "annotations": annotations}});
     MergePatch::of(live, Part::Main, patch)
@@ -248,7 +260,13 @@ fn rank(kind: &Kind) -> u8 {
 }
 
 /// The object as it is applied: without nulls, and with the label and the annotations of Serin.
-fn as_applied(object: &Object, live: Option<&Object>, key: &ObjectKey, source: &SourceName) -> Object {
+fn as_applied(
+    object: &Object,
+    live: Option<&Object>,
+    key: &ObjectKey,
+    source: &SourceName,
+    installation: Option<&Installation>,
+) -> Object {
     let mut object = object.clone();
     object.remove_nulls();
     if let Some(live) = live {
@@ -262,6 +280,11 @@ fn as_applied(object: &Object, live: Option<&Object>, key: &ObjectKey, source: &
     }
     object.set(&["metadata", "labels", SOURCE_LABEL], source.as_str());
     object.set(&["metadata", "annotations", TRACKING_ANNOTATION], tracking_id(source, key));
+    match (installation, live.and_then(|live| live.annotation(INSTALLATION_ANNOTATION))) {
+        (Some(installation), _) => installation.mark(&mut object),
+        (None, Some(marked)) => object.set(&["metadata", "annotations", INSTALLATION_ANNOTATION], marked),
+        (None, None) => {}
+    }
     add_hash(&mut object);
     object
 }

@@ -56,6 +56,7 @@ fn plan_with(prune: Prune, desired: Vec<Object>, invalid: &[ObjectKey], live: Ve
     let (source, rules) = (source(), Rules::default());
     let view = SourceView {
         source: &source,
+        installation: None,
         adopts_from: &[],
         rules: Cow::Borrowed(&rules),
         skipped: None,

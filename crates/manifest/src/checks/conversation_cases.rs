@@ -167,7 +167,7 @@ impl UsedQuery {
     /// Checks that the metric can run its recorded conversations.
     fn check_recorded(&self, cases: &[TestCase]) -> Result<(), String> {
         self.history_notes(cases)?;
-        if self.has_verdict { check_draws(&self.query, cases) } else { Ok(()) }
+        if self.has_verdict { check_draws(cases) } else { Ok(()) }
     }
 
     /// What becomes of recorded histories with the protocol of the metric, or of each agent.

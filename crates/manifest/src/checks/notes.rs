@@ -17,46 +17,16 @@ pub fn manifest_notes(desired: &Desired) -> Vec<String> {
     let mut notes = Vec::new();
     for (key, manifest) in of_kind(desired, &Kind::AGENT_RUNTIME) {
         let agent = manifest.object();
-        let found =
-            unguarded_content(&agent).into_iter().chain(blocked_drain(&agent)).chain(of_headers(desired, &agent));
+        let found = [no_analysis(&agent), unguarded_content(&agent), blocked_drain(&agent)];
+        let found = found.into_iter().flatten().chain(of_headers(desired, &agent));
         notes.extend(found.map(str::to_owned).chain(short_deadline(desired, &agent)).map(|it| format!("{key}: {it}")));
     }
     for (key, manifest) in of_kind(desired, &Kind::ROLLOUT_ANALYSIS) {
         let metrics = RolloutAnalysis::read(&manifest.object()).map(|it| it.metrics).unwrap_or_default();
-        notes.extend(metrics.iter().filter_map(wide_margin).map(|it| format!("{key}: {it}")));
         notes.extend(metrics.iter().filter_map(no_time_range).map(|note| format!("{key}: {note}")));
-        notes.extend(metrics.iter().filter_map(unconfirmed).map(|note| format!("{key}: {note}")));
-        notes.extend(metrics.iter().filter_map(uncompared).map(|note| format!("{key}: {note}")));
         notes.extend(test_file_notes(desired, key, &manifest.object()));
     }
     notes
-}
-
-fn wide_margin(Metric { name, condition, verdict, .. }: &Metric) -> Option<String> {
-    let [margin, allowed] = verdict.as_ref()?.excess_margin()?;
-    Some(format!(
-        "metric {name:?} passes a candidate that is up to {margin} worse than stable, which is more than \
-         `{condition}` allows; set `verdict.compareWithStable.margin` to {allowed} or less"
-    ))
-}
-
-fn unconfirmed(Metric { name, query, .. }: &Metric) -> Option<String> {
-    query.conversation()?.confirm.is_none().then(|| {
-        format!(
-            "metric {name:?} repeats no failed case, so it can reject a good release or miss a broken case; \
-             set `confirm: true` in `conversation`, or `confirm: false` to hide this note"
-        )
-    })
-}
-
-fn uncompared(Metric { name, query, .. }: &Metric) -> Option<String> {
-    let query = query.conversation()?;
-    (query.confirm != Some(false) && query.compare_responses.is_none()).then(|| {
-        format!(
-            "metric {name:?} passes a candidate that loses a tool or its sources, unless an assertion notices; \
-             set `compareResponses: true` in `conversation`, or `compareResponses: false` to hide this note"
-        )
-    })
 }
 
 fn no_time_range(Metric { name, query, .. }: &Metric) -> Option<String> {
@@ -90,6 +60,14 @@ fn short_deadline(desired: &Desired, agent: &Object) -> Option<String> {
             render_duration(needed)
         )
     })
+}
+
+fn no_analysis(agent: &Object) -> Option<&'static str> {
+    agent.at("/spec/workloadRef")?;
+    let rollout = AgentRuntime::read(agent).ok()?.rollout;
+    rollout.is_none_or(|rollout| rollout.analyses().next().is_none()).then_some(
+        "it has no analysis, so it is not guarded against a release that answers badly; `serin init --agent` adds one",
+    )
 }
 
 fn unguarded_content(agent: &Object) -> Option<&'static str> {

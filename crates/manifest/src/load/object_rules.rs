@@ -63,7 +63,8 @@ pub(crate) fn identify(root: &Node, rules: &Rules, schemas: &Schemas) -> Identit
     if let Ok(namespace) = namespace
         && !rules.grants_namespace(namespace)
     {
-        let message = format!("{namespace:?} is not allowed for this source");
+        // A status shows no hint.
+        let message = format!("{namespace:?} is not allowed for this source; add it to the source's `namespaces`");
         let error = root.diagnostic(CheckRule::NotGranted, "metadata.namespace", message);
         errors.push(error.hint(allow_namespace(rules, namespace)));
     }
@@ -118,7 +119,7 @@ fn allow_namespace(rules: &Rules, namespace: &str) -> String {
         Namespaces::Any => (namespace.to_owned(), ", together with all other namespaces of the source"),
         Namespaces::Only(names) => (format!("{},{namespace}", names.join(",")), ""),
     };
-    format!("allow it with `--allow-namespace {allowed}`, or `namespaces` in the settings file{others}")
+    format!("set `namespaces: [{allowed}]` in Serin's values, or `--allow-namespace {allowed}`{others}")
 }
 
 /// The kind that has this name, or almost.

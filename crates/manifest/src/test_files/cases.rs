@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::apply::tracked_by;
 use crate::syntax::{CheckRule, Diagnostic, MAX_DIAGNOSTICS, Node};
 use crate::test_files;
 use crate::test_files::lines::LineFile;
@@ -32,7 +33,11 @@ pub fn read_cases(query: &ConversationQuery, config_map: Option<&Object>) -> Res
         }
     };
     for turn in cases.iter_mut().flat_map(|case| &mut case.turns) {
-        turn.is_compared = query.compares_responses();
+        turn.is_compared = query.compares_responses;
+    }
+    // A live ConfigMap that no source applies may have the questions of real users.
+    if config_map.is_some_and(|live| live.uid().is_some() && tracked_by(live).is_none()) {
+        cases.iter_mut().for_each(TestCase::hide_message);
     }
     if lacks_judge(query, &cases) { Err(format!("{NO_JUDGE}; {JUDGE_HINT}")) } else { Ok(cases) }
 }

@@ -111,10 +111,10 @@ fn other_namespaces_need_a_setting() {
     let namespaces = Namespaces::Only(["staging".to_owned(), "test".to_owned()].into());
     let rules = Rules { namespaces, default_namespace: "staging".to_owned(), ..Rules::default() };
     insta::assert_snapshot!(problems_with(AGENT, &rules), @r#"
-    agent.yaml:5:14: metadata.namespace: "production" is not allowed for this source
+    agent.yaml:5:14: metadata.namespace: "production" is not allowed for this source; add it to the source's `namespaces`
       5 |   namespace: production
         |              ^^^^^^^^^^
-      hint: allow it with `--allow-namespace staging,test,production`, or `namespaces` in the settings file
+      hint: set `namespaces: [staging,test,production]` in Serin's values, or `--allow-namespace staging,test,production`
     "#);
     let text = AGENT.replace("  namespace: production\n", "");
     let desired = assemble([&load_with("agent.yaml", text.as_bytes(), &rules)]);

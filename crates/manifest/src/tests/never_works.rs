@@ -165,7 +165,8 @@ fn hosts_and_subsets_that_istio_cannot_use_are_reported() {
 
 #[test]
 fn a_case_that_checks_nothing_is_a_warning() {
-    let template = |conversation: Value| {
+    let template = |mut conversation: Value| {
+        conversation["compareResponses"] = json!(false);
         let metric = json!({
             "name": "m", "interval": "1m", "count": 1, "successCondition": "result[0] >= 1",
             "provider": {"conversation": conversation},

@@ -183,7 +183,9 @@ fn an_error_has_a_line_and_a_hint_but_no_text_of_a_user() {
 
 #[test]
 fn a_file_without_assertions_gets_one_warning() {
-    let files = Files::new(&[("q.txt", "a\nb\nc")]);
+    let mut files = Files::new(&[("q.txt", "a\nb\nc")]);
+    assert!(read_config_map(&files.query, &files.config_map, "q.txt").unwrap().1.is_empty());
+    files.query.compares_responses = false;
     let (_, warnings) = read_config_map(&files.query, &files.config_map, "q.txt").unwrap();
     assert_eq!(warnings.len(), 1, "{warnings:?}");
 }
@@ -208,13 +210,10 @@ fn a_protocol_without_a_history_gets_each_harmless_first_message_once() {
 
 #[test]
 fn a_verdict_draws_no_recorded_conversation() {
-    let mut files = Files::recorded(&[chat(&["user: a"]), with(chat(&["user: b"]), "confirm", true.into())]);
+    let files = Files::recorded(&[chat(&["user: a"]), with(chat(&["user: b"]), "confirm", true.into())]);
     let cases = files.read().unwrap();
-    assert!(check_draws(&files.query, &cases).is_err());
-    assert_eq!(check_draws(&files.query, &cases[1..]), Ok(()));
-    files.query.confirm = Some(true);
-    assert_eq!(check_draws(&files.query, &cases), Ok(()));
-    assert!(check_draws(&files.query, &cases[..1]).is_err());
+    assert_eq!(check_draws(&cases), Ok(()));
+    assert!(check_draws(&cases[..1]).is_err());
 }
 
 #[test]

@@ -65,7 +65,7 @@ pub(crate) fn check_follow(agent: &Object, root: &Node, rules: &Rules) -> Vec<Di
     if checks_release(agent) && !maintains_stable(agent) {
         let name = RolloutMode::of(agent).check_field();
         let error = root.diagnostic(CheckRule::InvalidField, &format!("{FIELD}.{name}"), "requires the preset `safe`");
-        found.push(error.hint("set `rollout.preset: safe`, without the annotation `serin.dev/on-edit`"));
+        found.push(error.hint("remove `rollout.preset` and the annotation `serin.dev/on-edit`"));
     }
     for (index, path) in revert_paths(agent).iter().enumerate() {
         let (field, text) = (format!("{FIELD}.revertPaths[{index}]"), path.as_str());

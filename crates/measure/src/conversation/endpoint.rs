@@ -78,7 +78,7 @@ impl EndpointSettings {
             login,
             pricing: None,
             needs_tokens,
-            confirms: query.confirms(),
+            confirms: query.confirms,
             waits_for_limits: true,
         }
     }

@@ -99,7 +99,7 @@ pub use known_pairs::{QUALIFYING_CALLS, Qualifications};
 pub use login::AgentLogin;
 pub(super) use login::OAuthTokens;
 pub use pair_evidence::{CASES_PER_REFUSAL, MISSES_IF_DOWN, MissingEvidence, refusal_warning};
-pub use pair_sums::{sum_up_pairs, without_shared_errors};
+pub use pair_sums::sum_up_pairs;
 pub use pairs::{JudgedPair, PairwiseTask};
 pub use patience::shortened_in_tests;
 pub use preference::MAX_PROMPT_BYTES;
@@ -121,16 +121,6 @@ const HOTFIX_HINT: &str = "if stable is broken, run `serin promote --after-tests
 
 /// The wait before the next attempt if a pod could not answer. Such an attempt calls no model.
 const POD_RETRY: Duration = Duration::from_secs(5);
-
-/// Whether the history quotes the answers to failed cases. They can contain data from tools.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum FailedAnswers {
-    /// It has them, within a limit.
-    #[default]
-    Quoted,
-    /// It only names the case and the assertion.
-    Omitted,
-}
 
 /// Holds the conversations of one measurement.
 pub(super) async fn measure(
@@ -170,11 +160,10 @@ pub(super) async fn measure(
     let of_stable = watched(&stable, AgentSide::Stable);
     let bursts = if is_of_candidate && !request.has_users { ErrorBursts::WaitedOut } else { ErrorBursts::Counted };
     let parties = ConversationParties { candidate: &of_candidate, stable: &of_stable, judge: judge.as_ref(), bursts };
-    let error =
-        match parties.converse(target, request, access.finished(), (&source.conversations, source.answers)).await {
-            Ok(observed) => return Ok(observed),
-            Err(error) => error,
-        };
+    let error = match parties.converse(target, request, access.finished(), &source.conversations).await {
+        Ok(observed) => return Ok(observed),
+        Err(error) => error,
+    };
     if let Some(wait) = error.retry_after {
         // The engine counts from the start of an attempt.
         return Err(NoValue { retry_after: Some(started.elapsed() + wait), ..error });
@@ -192,8 +181,7 @@ pub(super) async fn measure(
 /// Serin waits only for a version whose answers decide. A check of stable asks whether users get
 /// answers now, so a refused connection counts there.
 fn wait_for(side: AgentSide, request: &ConversationRequest) -> ServerWait {
-    let compares = request.is_paired || request.query.is_pairwise() || request.query.confirms();
-    let decides = side == AgentSide::Candidate || compares && !request.is_stable_optional;
+    let decides = side == AgentSide::Candidate || !request.is_stable_optional;
     let until_deadline = request.overdue_before.map_or(ServerWait::ForAll, ServerWait::ForPodsCreatedAfter);
     match request.purpose {
         ConversationPurpose::Candidate if decides => until_deadline,
@@ -221,10 +209,10 @@ impl ConversationParties<'_> {
         target: &MeasurementTarget,
         request: &ConversationRequest,
         finished: &FinishedConversations,
-        (places, answers): (&Places, FailedAnswers),
+        places: &Places,
     ) -> Result<Observation, NoValue> {
         let Self { candidate, stable, judge, bursts } = self;
-        let limits = BatchSettings { places, answers, bursts };
+        let limits = BatchSettings { places, bursts };
         match request.purpose {
             ConversationPurpose::Candidate => {
                 let runner = CaseRunner {

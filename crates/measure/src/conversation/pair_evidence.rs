@@ -1,12 +1,11 @@
 //! `pairwise`: whether a comparison could have seen a regression.
 
 use super::pairs::PairwiseTask;
-use super::{FailedAnswers, Judge, JudgedPair, Qualifications, sum_up_pairs};
+use super::{Judge, JudgedPair, Qualifications, sum_up_pairs};
 use crate::no_value::NoValue;
 use serin_api::analysis::pairwise::MIN_CASES;
 use serin_api::analysis::pairwise::findings::TieReason;
 use serin_api::analysis::pairwise::sequential::MIN_TO_PASS;
-use serin_base::ids::MetricValue;
 use serin_base::text::{counted, some_of};
 use serin_measurement::error::MeasurementError;
 use serin_measurement::pairwise::PairwiseResult;
@@ -131,7 +130,7 @@ impl PairwiseTask<'_> {
         judge: Option<&Judge<'_>>,
         qualifications: &Qualifications,
     ) -> Result<(), MissingEvidence> {
-        let result = sum_up_pairs(pairs, self.settings.verdict, FailedAnswers::Omitted);
+        let result = sum_up_pairs(pairs, self.settings.verdict);
         check_refusals(pairs, planned)?;
         check_answers(pairs, &result)?;
         if result.is_worse() {
@@ -155,9 +154,8 @@ impl PairwiseTask<'_> {
         pairs: &[JudgedPair],
         checked: Result<(), MissingEvidence>,
         is_stable_optional: bool,
-        answers: FailedAnswers,
     ) -> Result<Option<PairwiseResult>, MissingEvidence> {
-        let result = sum_up_pairs(pairs, self.settings.verdict, answers);
+        let result = sum_up_pairs(pairs, self.settings.verdict);
         match checked {
             Ok(()) | Err(MissingEvidence::StableDown { .. }) if is_stable_optional => {
                 Ok(result.detectable_percent().is_some().then_some(result))
@@ -167,15 +165,6 @@ impl PairwiseTask<'_> {
             Err(_) if is_stable_optional => Ok(None),
             Err(missing) => Err(missing),
         }
-    }
-
-    /// Whether the assertions that only the candidate fails are enough to fail the metric.
-    pub fn fails_assertions(self, pairs: &[JudgedPair]) -> bool {
-        let failed = Vec::from_iter(pairs.iter().filter(|pair| pair.has_new_failure));
-        let best_share = MetricValue::new((pairs.len() - failed.len()) as f64 / pairs.len() as f64);
-        let misses_condition =
-            self.condition.zip(best_share).is_some_and(|(condition, share)| !condition.is_met_by(share));
-        failed.iter().any(|pair| pair.is_required || misses_condition)
     }
 }
 

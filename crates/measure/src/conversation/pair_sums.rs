@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{FailedAnswers, JudgedPair};
+use super::JudgedPair;
 use serin_api::analysis::pairwise::findings::{PairFindings, TieReason, VersionSizes};
 use serin_api::analysis::pairwise::sequential::SequentialTest;
 use serin_api::analysis::pairwise::{PairOutcome, PairTally};
@@ -11,18 +11,8 @@ use serin_measurement::pairwise::{ComparedCase, PairwiseResult};
 /// Fewer questions can well have the same right answer.
 const MIN_REPEATS: usize = 5;
 
-/// The `cases` that count for the share that passes. Each error of stable excuses one of the
-/// candidate, so that an unreliable vendor fails no release.
-pub fn without_shared_errors<T>(mut cases: Vec<&T>, pair: fn(&T) -> Option<&JudgedPair>) -> Vec<&T> {
-    cases.retain(|case| !pair(case).is_some_and(JudgedPair::is_ungraded));
-    let excused = cases.iter().filter(|case| pair(case).is_some_and(JudgedPair::lacks_stable)).count();
-    let errors = cases.extract_if(.., |case| pair(case).is_some_and(|it| it.lacks_candidate() && !it.is_required));
-    errors.take(excused).for_each(drop);
-    cases
-}
-
 /// Counts the pairs, and lists the losses and wins, the worst first.
-pub fn sum_up_pairs(all: &[JudgedPair], verdict: Option<SequentialTest>, answers: FailedAnswers) -> PairwiseResult {
+pub fn sum_up_pairs(all: &[JudgedPair], verdict: Option<SequentialTest>) -> PairwiseResult {
     // An error of stable only offsets an error of the candidate. It must not hide a worse answer.
     let offset = all.iter().filter(|pair| pair.lacks_candidate()).count();
     let mut pairs = Vec::from_iter(all.iter().filter(|pair| !pair.lacks_stable() && !pair.is_left_out()));
@@ -31,6 +21,7 @@ pub fn sum_up_pairs(all: &[JudgedPair], verdict: Option<SequentialTest>, answers
     let repeated = repeated_answer(&pairs);
     let mut tally = PairTally::default();
     let mut findings = findings(all);
+    findings.left_out = Some((all.len() - pairs.len()) as u32).filter(|count| *count > 0);
     let mut cases = Vec::new();
     for pair in pairs {
         let is_repeated = repeated.is_some() && pair.shared_answer.as_ref() == repeated;
@@ -47,7 +38,7 @@ pub fn sum_up_pairs(all: &[JudgedPair], verdict: Option<SequentialTest>, answers
                 *findings.losses_by_kind.entry(kind.clone()).or_default() += 1;
             }
         }
-        let answers = (answers == FailedAnswers::Quoted).then(|| pair.quoted.clone());
+        let answers = Some(pair.quoted.clone());
         cases.push(ComparedCase { name: pair.case.clone(), outcome: pair.outcome, answers });
     }
     findings.losses_by_kind = findings.main_kinds().collect();
@@ -58,9 +49,7 @@ pub fn sum_up_pairs(all: &[JudgedPair], verdict: Option<SequentialTest>, answers
 
 /// The findings that do not depend on the outcomes.
 fn findings(pairs: &[JudgedPair]) -> PairFindings {
-    let left_out = pairs.iter().filter(|pair| pair.is_left_out()).count() as u32;
     PairFindings {
-        left_out: (left_out > 0).then_some(left_out),
         mean_length: VersionSizes::mean(&Vec::from_iter(pairs.iter().filter_map(|pair| pair.length))),
         mean_tokens: VersionSizes::mean(&Vec::from_iter(pairs.iter().filter_map(|pair| pair.tokens))),
         ..PairFindings::default()

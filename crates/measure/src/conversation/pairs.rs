@@ -5,7 +5,6 @@ use super::preference::{AnswerPair, MAX_PROMPT_BYTES, Preference};
 use super::shared_answer::shared_answer;
 use super::{CaseAttempt, CaseResult, Judge};
 use crate::no_value::NoValue;
-use serin_api::SuccessCondition;
 use serin_api::analysis::conversation::{Answer, TestCase};
 use serin_api::analysis::pairwise::PairOutcome;
 use serin_api::analysis::pairwise::findings::{TieReason, VersionSizes};
@@ -21,8 +20,6 @@ use serin_measurement::transcript::PairVerdict;
 pub struct PairwiseTask<'a> {
     pub settings: &'a PairwiseSettings,
     pub stable_prompt: Option<&'a str>,
-    /// What the share of passing cases has to meet.
-    pub condition: Option<&'a SuccessCondition>,
 }
 
 impl PairwiseTask<'_> {
@@ -55,9 +52,6 @@ pub struct JudgedPair {
     pub(super) error: Option<MeasurementError>,
     pub(super) case: String,
     pub(super) kind: Option<String>,
-    pub(super) is_required: bool,
-    /// Whether the candidate's answers fail an assertion, and those of stable do not.
-    pub(super) has_new_failure: bool,
     /// The digest of what both versions say, if it could be an error message.
     pub(super) shared_answer: Option<String>,
     /// `None`: the judge has not compared the answers.
@@ -115,9 +109,9 @@ impl JudgedPair {
         if failure.is_some() && pair.basis == PairBasis::Answers {
             pair.basis = PairBasis::Assertion;
         }
-        pair.has_new_failure = !candidate.is_empty() && result.passes() == [false, true];
+        let has_new_failure = !candidate.is_empty() && result.passes() == [false, true];
         let is_expected = failure.is_none() && case.expects_particular_text();
-        if !is_expected && !pair.has_new_failure {
+        if !is_expected && !has_new_failure {
             pair.shared_answer = shared_answer(case, pair.outcome, candidate, stable);
         }
         pair.length = sizes(candidate, stable, |answer| Some(answer.text.chars().count() as u64));
@@ -170,8 +164,6 @@ impl JudgedPair {
             error: None,
             case: without_controls(&case.name),
             kind: case.kind.as_deref().map(without_controls),
-            is_required: case.is_required,
-            has_new_failure: false,
             shared_answer: None,
             judged_bytes: None,
             length: None,

@@ -6,7 +6,7 @@
 use sha2::{Digest as _, Sha256};
 
 use super::pair_evidence::{check_answers, check_refusals};
-use super::{FailedAnswers, JudgedPair, sum_up_pairs};
+use super::{JudgedPair, sum_up_pairs};
 use serin_api::analysis::conversation::TestCase;
 use serin_api::analysis::pairwise::sequential::{MIN_TO_PASS, SequentialTest};
 
@@ -49,7 +49,7 @@ impl CaseRounds {
 
     fn needs_more(&self, pairs: &[JudgedPair]) -> bool {
         let Some(test) = self.verdict else { return false };
-        let result = sum_up_pairs(pairs, self.verdict, FailedAnswers::Omitted);
+        let result = sum_up_pairs(pairs, self.verdict);
         let is_outage = pairs.len() >= MIN_TO_PASS as usize
             && result.informative().total() == 0
             && check_answers(pairs, &result).is_err();

@@ -14,7 +14,7 @@ use super::suspects::ReplyLog;
 use super::throttling::{LastResponse, RefusalLog, RequestCounts, UNASKED_RETRY};
 use super::unclear_text::{EMPTY_ANSWER, NO_TEXT_FOUND, WRONG_TEXT, would_pass_on_data};
 use super::unshown::UnshownMatch;
-use super::{CUT_OFF, FailedAnswers, Judge, JudgedPair, MAX_PROMPT_BYTES, PairwiseTask, Qualifications, Respondent};
+use super::{CUT_OFF, Judge, JudgedPair, MAX_PROMPT_BYTES, PairwiseTask, Qualifications, Respondent};
 use crate::no_value::NoValue;
 use serin_api::analysis::conversation::http_template::strings_mut;
 use serin_api::analysis::conversation::{Answer, Grade, TestCase, ToolCall};
@@ -52,8 +52,6 @@ pub enum Comparison<'a> {
     None,
     OfFailures,
     OfAll,
-    /// All, and the results of stable decide too.
-    Paired,
     /// All, and the judge compares the answers.
     Pairwise(PairwiseTask<'a>),
 }
@@ -61,12 +59,9 @@ pub enum Comparison<'a> {
 impl<'a> Comparison<'a> {
     pub(crate) fn of(request: &'a ConversationRequest) -> Self {
         match &request.query.pairwise {
-            Some(settings) => Self::Pairwise(PairwiseTask {
-                settings,
-                stable_prompt: request.stable_prompt.as_deref(),
-                condition: request.condition.as_ref(),
-            }),
-            None if request.is_paired => Self::Paired,
+            Some(settings) => {
+                Self::Pairwise(PairwiseTask { settings, stable_prompt: request.stable_prompt.as_deref() })
+            }
             None => Self::OfFailures,
         }
     }
@@ -186,10 +181,6 @@ impl CaseRunner<'_> {
         };
         if self.kind != TryKind::Only || !result.judged.as_ref().is_some_and(JudgedPair::lacks_judge) {
             log.forget_answers(id);
-        }
-        // In an outage of the model, both versions may answer with an apology.
-        if self.comparison == Comparison::Paired && case.is_required && result.passes() == [false, false] {
-            return Err("both versions fail this required case".to_owned().into());
         }
         Ok(result)
     }
@@ -311,9 +302,8 @@ impl CaseRunner<'_> {
         if log.skips_stable.load(Ordering::Relaxed) {
             return Ok(Some(Err(AttemptError::Agent("it has answered no earlier case".to_owned()))));
         }
-        let stable_decides = is_in_doubt
-            || self.kind != TryKind::Only
-            || matches!(self.comparison, Comparison::Paired | Comparison::Pairwise(_));
+        let stable_decides =
+            is_in_doubt || self.kind != TryKind::Only || matches!(self.comparison, Comparison::Pairwise(_));
         let is_undelivered = || log.refusals.get(id, AgentSide::Stable).is_some_and(|counts| counts.is_undelivered);
         match self.attempt((stable, AgentSide::Stable), id, case, log).await {
             Err(AttemptError::Grading(error)) if stable_decides => {
@@ -322,15 +312,6 @@ impl CaseRunner<'_> {
             }
             Err(AttemptError::Agent(why)) if is_undelivered() => Err(format!("stable: {why}").into()),
             attempt => Ok(Some(attempt)),
-        }
-    }
-
-    /// Sends a case to stable if the refusals of the candidate need a comparison.
-    pub(super) async fn count_refusals_of_stable(&self, id: &str, case: &TestCase, log: &CaseLog) {
-        let is_needed = log.refusals.get(id, AgentSide::Stable).is_none() && log.refusals.needs_stable();
-        if let Some(stable) = self.stable.filter(|_| is_needed) {
-            // The log has all that matters.
-            let _ = self.converse((stable, AgentSide::Stable), id, case, log).await;
         }
     }
 
@@ -532,7 +513,7 @@ impl CaseResult {
     }
 
     /// What the state and the history say about a failure. `None`: the candidate has passed.
-    pub(super) fn failed_case(&self, case: &TestCase, answers: FailedAnswers) -> Option<FailedCase> {
+    pub(super) fn failed_case(&self, case: &TestCase) -> Option<FailedCase> {
         let TurnFailure { what, .. } = self.candidate.failure.as_ref()?;
         let stable = self.stable.as_ref().and_then(|stable| stable.as_ref().ok());
         Some(FailedCase {
@@ -543,7 +524,7 @@ impl CaseResult {
                 Some(_) => StableResult::Failed,
                 None => StableResult::Unknown,
             },
-            answers: (answers == FailedAnswers::Quoted).then(|| self.transcript(case).quoted()),
+            answers: Some(self.transcript(case).quoted()),
         })
     }
 }

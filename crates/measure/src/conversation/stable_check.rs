@@ -65,7 +65,7 @@ pub(super) async fn ask(
     let suspect = cases.iter().find(|case| has_name(case, suspect.map(|suspect| &suspect.name)));
     let (StableReply::Answered, Some(case)) = (&general, suspect) else { return Ok(observation(general)) };
     // Later turns can call tools, and only `confirm` allows repeating them.
-    let turns = if request.query.confirms() { &case.turns } else { first_turn(case) };
+    let turns = if request.query.confirms { &case.turns } else { first_turn(case) };
     let id = format!("{id}-suspect");
     Ok(observation(match reply(stable, candidate, &[turns; SUSPECT_TRIES], request.purpose, &id).await {
         StableReply::Missed(why) => StableReply::FailsCase(why),

@@ -164,17 +164,8 @@ impl RefusalLog {
         *self.before_pause.lock() = Some(self.sums());
     }
 
-    /// Whether the candidate would be blamed if stable accepted all cases that it has not had.
-    pub(super) fn needs_stable(&self) -> bool {
-        let [candidate, stable] = self.sums();
-        let stable = RequestCounts { accepted: stable.accepted.max(candidate.accepted), ..stable };
-        candidate.acceptance().chance_beside(stable.acceptance()) < RISK
-    }
-
-    /// Why the case `id` fails, although a repeated request has passed it.
-    pub fn blame(&self, id: &str) -> Option<String> {
-        self.get(id, AgentSide::Candidate).filter(|it| it.refused > 0)?;
-        self.excess().map(|excess| excess.to_string())
+    pub(super) fn has_refusals(&self) -> bool {
+        self.sums()[0].refused > 0
     }
 
     /// The accepted requests of both versions, if the candidate is refused significantly more.

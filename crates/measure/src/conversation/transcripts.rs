@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use parking_lot::Mutex;
 
-use super::{CaseAttempt, CaseResult, FailedAnswers, JudgedPair};
+use super::{CaseAttempt, CaseResult, JudgedPair};
 use serin_api::analysis::conversation::TestCase;
 use serin_measurement::confirmation::ConfirmedCase;
 use serin_measurement::transcript::{
@@ -81,14 +81,7 @@ impl MissedCases {
 
     /// Those that a history has room for, the worst first. `confirmed` finds the result of all
     /// tries of a case.
-    pub(super) fn worst(
-        &self,
-        answers: FailedAnswers,
-        confirmed: impl Fn(usize) -> Option<ConfirmedCase>,
-    ) -> Vec<CaseTranscript> {
-        if answers == FailedAnswers::Omitted {
-            return Vec::new();
-        }
+    pub(super) fn worst(&self, confirmed: impl Fn(usize) -> Option<ConfirmedCase>) -> Vec<CaseTranscript> {
         let mut transcripts = Vec::new();
         for (number, mut transcript) in self.0.lock().clone() {
             if let Some(case) = confirmed(number) {

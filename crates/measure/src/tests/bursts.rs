@@ -9,7 +9,9 @@ use super::confirm::{case_number, confirmation, confirming, scripted, tries_of, 
 use super::conversation::{Agent, completion};
 use super::pairwise::{choice, compared, judge};
 use super::{TestServer, json_response};
+use serin_api::analysis::RolloutAnalysis;
 use serin_api::analysis::confirm::CaseFinding;
+use serin_base::object::{Kind, Object, ObjectKey};
 
 const PAUSE: &str = "in case that is an outage, Serin runs";
 
@@ -48,10 +50,37 @@ async fn a_burst_loses_no_comparison() {
     let (candidate, has_ended) = in_outage(5, "500 Down").await;
     let judge = judge(|_, _| choice(true)).await;
     let mut agent = without_users(compared(20, [&candidate, &scripted(&[]).await, &judge]));
-    agent.request.query.confirm = Some(true);
+    agent.request.query.confirms = true;
     assert!(agent.observe().await.unwrap_err().contains(PAUSE));
     has_ended.store(true, Ordering::SeqCst);
     assert_eq!(agent.observe().await.unwrap().details.pairwise.unwrap().tally.losses, 0);
+}
+
+#[tokio::test]
+async fn equal_wrong_answers_stay_in_a_sequential_comparison() {
+    let candidate = TestServer::start(None, |request| match case_number(request) {
+        number if number % 3 == 0 => completion("rude: that is free of charge, whatever you have asked"),
+        number => completion(&format!("right {number}")),
+    });
+    let (candidate, judge) = (candidate.await, judge(|_, first| choice(!first.starts_with("rude"))).await);
+    let stable = TestServer::start(None, |request| completion(&format!("right {}", case_number(request)))).await;
+    let mut agent = without_users(compared(120, [&candidate, &stable, &judge]));
+    agent.request.query.confirms = true;
+    agent.request.query.compares_responses = true;
+    let metric = json!({
+        "name": "m", "interval": "1m", "successCondition": "result[0] > 0", "verdict": {"maxSamples": 120},
+        "provider": {"conversation": {"tests": [], "judge": {"providerRef": {"name": "j"}}, "pairwise": {"purpose": "p"}}},
+    });
+    let mut template = Object::bare(&ObjectKey::new(Kind::ROLLOUT_ANALYSIS, "shop", "smoke"));
+    template.set(&["spec", "metrics"], vec![metric]);
+    let verdict = RolloutAnalysis::read(&template).unwrap().metrics[0].query.pairwise().unwrap().verdict;
+    agent.request.query.pairwise.as_mut().unwrap().verdict = verdict;
+
+    let pause = agent.observe().await.unwrap_err();
+    assert!(pause.contains("gave one text to different messages"), "{pause}");
+    let discarded = agent.finished.tries.lock().pairs().len();
+    let result = agent.observe().await.unwrap().details.pairwise.unwrap();
+    assert!(result.is_worse() && result.tally.total() as usize > discarded, "{result}");
 }
 
 #[tokio::test]
@@ -64,8 +93,8 @@ async fn a_comparison_that_is_lost_without_the_burst_does_not_wait() {
         let (candidate, judge) = (candidate.await, judge(|_, first| choice(!first.starts_with("rude"))).await);
         let stable = TestServer::start(None, |request| completion(&format!("right {}", case_number(request)))).await;
         let mut agent = without_users(compared(20, [&candidate, &stable, &judge]));
-        agent.request.query.confirm = Some(true);
-        agent.request.query.compare_responses = Some(true);
+        agent.request.query.confirms = true;
+        agent.request.query.compares_responses = true;
         assert_eq!(agent.observe().await.unwrap().details.pairwise.unwrap().tally.losses, 20, "{status}");
     }
 }

@@ -187,13 +187,10 @@ async fn a_shared_cache_does_not_excuse_the_only_try_of_a_case() {
 }
 
 #[tokio::test]
-async fn a_body_can_say_that_it_is_cached_and_without_confirm_that_is_a_warning() {
+async fn a_body_can_say_that_it_is_cached() {
     let reply = json_response("200 OK", &json!({"cached": true, "choices": [{"message": {"content": "right"}}]}));
     let server = TestServer::always(reply).await;
     assert!(confirming(1, &server, &server, &json!({})).observe().await.is_err());
-    let mut agent = confirming(1, &server, &server, &json!({}));
-    agent.request.query.confirm = None;
-    assert!(agent.observe().await.unwrap().measured.warnings[0].contains("response cache"));
 }
 
 #[test]

@@ -262,7 +262,7 @@ async fn beside_pairwise_one_question_without_an_answer_fails_and_lost_pairs_are
     let candidate = scripted(&["e", "w", "ep"]).await;
     let stable = scripted(&["p", "p", "ep"]).await;
     let mut agent = compared(20, [&candidate, &stable, &judge(|_, first| choice(first != "wrong")).await]);
-    agent.request.query.confirm = Some(true);
+    agent.request.query.confirms = true;
     assert_eq!(confirmation(&agent).await.summary(), "18 of 20 cases passed, 1 broken, 1 flaky");
     assert_eq!(agent.observe().await.unwrap().details.pairwise.unwrap().tally.losses, 2);
     assert_eq!(tries_of(&candidate, 1), 1);

@@ -15,7 +15,7 @@ use tokio_tungstenite::tungstenite::Message;
 
 use super::{Reply, TestServer, json_response, source};
 use crate::conversation::OAuthTokens;
-use crate::{FailedAnswers, FinishedConversations, MeasurementAccess, Observation, SessionApi};
+use crate::{FinishedConversations, MeasurementAccess, Observation, SessionApi};
 use serin_api::analysis::RolloutAnalysis;
 use serin_api::analysis::conversation::ChatProtocol;
 use serin_base::ids::{AgentKey, RolloutId};
@@ -35,7 +35,6 @@ pub(super) struct Agent {
     pub(super) urls: [String; 2],
     pub(super) more_stable_urls: Vec<String>,
     pub(super) request: ConversationRequest,
-    pub(super) answers: FailedAnswers,
     pub(super) forwarder: Option<Arc<dyn PortForwarder>>,
     /// A merge patch for each pod.
     pub(super) pod_patch: Value,
@@ -44,7 +43,7 @@ pub(super) struct Agent {
     /// The keys of each Secret that are for the agent.
     pub(super) credentials: Vec<(&'static str, String)>,
     pub(super) oauth_tokens: Arc<OAuthTokens>,
-    finished: FinishedConversations,
+    pub(super) finished: FinishedConversations,
 }
 
 #[async_trait]
@@ -99,7 +98,10 @@ impl Agent {
         let mut template = Object::bare(&ObjectKey::new(Kind::ROLLOUT_ANALYSIS, "shop", "smoke"));
         template.set(&["spec", "metrics"], vec![serde_saphyr::from_str::<Value>(&metric).unwrap()]);
         let metric = RolloutAnalysis::read(&template).unwrap().metrics.remove(0);
-        let query = metric.query.conversation().unwrap().clone();
+        let mut query = metric.query.conversation().unwrap().clone();
+        // Most tests count requests, so they ask for repeats and comparisons by name.
+        query.compares_responses &= fields.contains("compareResponses");
+        query.confirms &= fields.contains("confirm") || query.compares_responses;
         let (agent, protocol) = (AgentKey::new("shop", "bot"), query.protocol.clone().unwrap_or(ChatProtocol::OpenAi));
         Self {
             urls: [candidate, stable].map(str::to_owned),
@@ -120,14 +122,12 @@ impl Agent {
                 verdict: None,
                 overdue_before: None,
                 stable_prompt: None,
-                condition: Some(metric.condition),
                 is_paired: false,
                 is_stable_optional: false,
                 has_users: true,
                 purpose: ConversationPurpose::Candidate,
                 prices: [(); 2].map(|()| Err("no prices".to_owned())),
             },
-            answers: FailedAnswers::Quoted,
             forwarder: None,
             credentials: vec![("token", "hush-token".to_owned())],
             pod_patch: json!({}),
@@ -149,13 +149,24 @@ impl Agent {
         agent
     }
 
+    fn set_verdict(&mut self, share: &str, fields: &str) {
+        let metric = format!(
+            "{{name: m, interval: 1m, successCondition: 'result[0] >= {share}', verdict: {{{fields}}}, \
+             provider: {{conversation: {{tests: [{REFUND}]}}}}}}"
+        );
+        let mut template = Object::bare(&ObjectKey::new(Kind::ROLLOUT_ANALYSIS, "shop", "smoke"));
+        template.set(&["spec", "metrics"], vec![serde_saphyr::from_str::<Value>(&metric).unwrap()]);
+        let metric = RolloutAnalysis::read(&template).unwrap().metrics.remove(0);
+        (self.request.is_paired, self.request.verdict) = (metric.comparison().is_some(), metric.verdict);
+    }
+
     pub(super) async fn observe(&self) -> Result<Observation, String> {
         let request = MeasurementRequest {
             target: MeasurementTarget { rollout: RolloutId::new("r1"), metric: "m".to_owned(), run: None },
             repeats: None,
             quantity: MeasuredQuantity::Conversations(Box::new(self.request.clone())),
         };
-        let mut source = source().with_answers(self.answers);
+        let mut source = source();
         source.forwarder.clone_from(&self.forwarder);
         source.oauth_tokens = Arc::clone(&self.oauth_tokens);
         Ok(source.take(&request, self).await?)
@@ -188,6 +199,7 @@ async fn a_failed_case_is_put_to_stable_and_has_both_answers() {
     let cases = Agent::new(&candidate.url, &stable.url, &fields).measure().await.unwrap();
     let answers = json!({"message": "money", "candidate": "Now, with ***", "stable": "In 5 Days"});
     let failed = json!({"case": "refund", "assertion": "icontains \"5 days\"", "stable": "passed", "answers": answers});
+    let cases = TestedCases { confirmation: None, ..cases };
     assert_eq!(json!(cases), json!({"total": 2, "passed": 1, "failed": [failed], "waivable": ["refund"]}));
     assert_eq!((candidate.requests().len(), stable.requests().len()), (3, 1));
     for request in candidate.requests().into_iter().chain(stable.requests()) {
@@ -197,13 +209,9 @@ async fn a_failed_case_is_put_to_stable_and_has_both_answers() {
     let longest = candidate.requests().iter().map(|it| body(it)["messages"].as_array().unwrap().len()).max();
     assert_eq!(longest, Some(3), "the second turn has the history");
 
-    let mut agent = Agent::new(&candidate.url, &candidate.url, &fields);
-    agent.answers = FailedAnswers::Omitted;
+    let agent = Agent::new(&candidate.url, &candidate.url, &fields);
     let failed = agent.measure().await.unwrap().failed.remove(0);
     assert_eq!(failed.to_string(), "case \"refund\" failed: icontains \"5 days\" (stable fails too)");
-    assert_eq!(failed.answers, None);
-    assert_eq!(agent.observe().await.unwrap().details.transcripts, []);
-    agent.answers = FailedAnswers::Quoted;
     assert_eq!(agent.observe().await.unwrap().details.transcripts[0].name, "refund");
 }
 
@@ -374,9 +382,9 @@ async fn conversations_run_side_by_side_up_to_the_limit_and_stop_after_an_error(
 async fn a_verdict_draws_cases_at_random() {
     let (candidate, stable) = (saying("now").await, saying("5 days").await);
     let mut agent = Agent::new(&candidate.url, &stable.url, &format!("tests: [{REFUND}, {{turns: [{{message: a}}]}}]"));
-    agent.request.draws = Some(100);
-    let cases = agent.measure().await.unwrap();
-    assert!(cases.total == 100 && (35..=65).contains(&cases.passed) && cases.failed.len() == 1, "{cases:?}");
+    agent.set_verdict("0.5", "maxSamples: 100");
+    let pairs = agent.observe().await.unwrap().details.pairs.unwrap();
+    assert!(pairs.total == 100 && (35..=65).contains(&pairs.candidate), "{pairs:?}");
 }
 
 #[tokio::test]
@@ -440,19 +448,17 @@ async fn a_websocket_keeps_its_session_and_answers_tools_of_the_client() {
 #[tokio::test]
 async fn in_a_comparison_each_drawn_case_goes_to_both_versions() {
     let (good, bad, down) = (saying("5 days").await, saying("now").await, TestServer::always(Reply::Close).await);
-    let pairs = async |candidate: &TestServer, stable: &TestServer, required: bool| {
-        let case = REFUND.replace("description", &format!("required: {required}, description"));
-        let mut agent = Agent::new(&candidate.url, &stable.url, &format!("tests: [{case}]"));
-        (agent.request.draws, agent.request.is_paired) = (Some(3), true);
+    let pairs = async |candidate: &TestServer, stable: &TestServer| {
+        let mut agent = Agent::new(&candidate.url, &stable.url, &format!("tests: [{REFUND}]"));
+        agent.set_verdict("0.5", "maxSamples: 10, compareWithStable: {}");
         let pairs = agent.observe().await?.details.pairs.unwrap();
         Ok::<_, String>([pairs.total, pairs.candidate, pairs.stable, pairs.only_stable])
     };
-    assert_eq!(pairs(&good, &good, false).await, Ok([3, 3, 3, 0]));
-    assert_eq!(good.requests().len(), 6);
-    assert_eq!(pairs(&bad, &good, true).await, Ok([3, 0, 3, 3]));
-    assert_eq!(pairs(&down, &good, false).await, Ok([3, 0, 3, 3]));
-    assert_eq!(pairs(&good, &down, false).await, Ok([3, 3, 0, 0]));
-    assert_eq!(pairs(&bad, &bad, false).await, Ok([3, 0, 0, 0]));
-    assert!(pairs(&bad, &bad, true).await.unwrap_err().ends_with("both versions fail this required case"));
-    assert!(pairs(&down, &down, false).await.unwrap_err().contains("neither version answers"));
+    assert_eq!(pairs(&good, &good).await, Ok([10, 10, 10, 0]));
+    assert_eq!(good.requests().len(), 1 + 2 * 10, "the first try is no sample");
+    assert_eq!(pairs(&bad, &good).await, Ok([10, 0, 10, 10]));
+    assert_eq!(pairs(&down, &good).await, Ok([10, 0, 10, 10]));
+    assert_eq!(pairs(&good, &down).await, Ok([10, 10, 0, 0]));
+    assert_eq!(pairs(&bad, &bad).await, Ok([10, 0, 0, 0]));
+    assert!(pairs(&down, &down).await.unwrap_err().contains("neither version answers"));
 }

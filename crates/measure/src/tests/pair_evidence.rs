@@ -162,7 +162,7 @@ async fn a_few_refused_cases_are_left_out_unless_one_is_required() {
     );
     let found = observed.details.pairwise.unwrap().to_string();
     assert_has(&found, "lost 1, won 0 and tied 16 of 17 cases");
-    assert_has(&found, "left out 3 refused cases");
+    assert_has(&found, "left out 3 cases that the judge refused");
 
     assert_has(&compared(10, servers.each_ref()).observe().await.unwrap_err(), "content_filter");
     let mut agent = compared(20, servers.each_ref());

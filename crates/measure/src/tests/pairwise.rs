@@ -6,7 +6,6 @@ use serde_json::{Value, json};
 
 use super::conversation::{Agent, body, completion, saying};
 use super::{TestServer, json_response};
-use crate::FailedAnswers;
 use crate::conversation::QUALIFYING_CALLS;
 use serin_api::analysis::pairwise::PairTally;
 use serin_measurement::pairwise::PairwiseResult;
@@ -58,15 +57,13 @@ async fn only_a_choice_in_both_orders_counts_and_the_judge_sees_no_names() {
         _ => choice(first == "old"),
     })
     .await;
-    let mut agent = compared(5, [&new, &old, &judge]);
+    let agent = compared(5, [&new, &old, &judge]);
     let PairwiseResult { tally, cases, .. } = result(&agent).await;
     assert_eq!(tally, PairTally { losses: 2, wins: 1, ties: 2 });
     assert_eq!(Vec::from_iter(cases.iter().map(|case| &*case.name)), ["0", "4", "1"]);
     assert_eq!(cases[1].texts(), Some(["4", "old", "new", "It is rude."]));
     assert_eq!([&new, &old, &judge].map(|it| it.requests().len()), [5, 5, QUALIFYING_CALLS + 7]);
     assert!(judge.requests().iter().all(|it| !it.contains("stable") && !it.contains("candidate")));
-    agent.answers = FailedAnswers::Omitted;
-    assert!(result(&agent).await.cases.iter().all(|case| case.answers.is_none()));
 }
 
 #[tokio::test]
@@ -116,12 +113,12 @@ async fn errors_of_stable_hide_no_loss_and_only_a_hotfix_goes_on_without_stable(
 }
 
 #[tokio::test]
-async fn each_error_of_stable_excuses_one_of_the_candidate() {
+async fn without_confirm_an_error_of_stable_excuses_no_miss_of_the_candidate() {
     let old = TestServer::start(None, |request| {
         completion(if ["8", "9"].iter().any(|it| body(request)["messages"][0]["content"] == *it) { "" } else { "same" })
     });
     let servers = [saying_from(3, "same").await, old.await, judge(|_, _| choice(true)).await];
-    assert_eq!(compared(10, servers.each_ref()).measure().await.unwrap().to_string(), "7 of 8 cases passed");
+    assert_eq!(compared(10, servers.each_ref()).measure().await.unwrap().to_string(), "7 of 10 cases passed");
 }
 
 /// The candidate gives the answers that LLMBar's authors have labelled as worse.

@@ -52,8 +52,8 @@ async fn each_test_gets_the_verdict_of_promptfoo_or_is_refused() {
     let query = ConversationQuery {
         check_message: None,
         pairwise: None,
-        confirm: None,
-        compare_responses: None,
+        confirms: false,
+        compares_responses: false,
         tests: TestSource::ConfigMap { name: "tests".to_owned(), key: "a.yaml".to_owned() },
         judge: Some("judge".to_owned()),
         secret: None,

@@ -285,8 +285,8 @@ async fn an_apology_is_the_cause_and_not_the_opinion_of_the_judge() {
     });
     let (stable, judge) = (stable.await, judge(|_, _| choice(false)).await);
     let mut agent = compared(20, [&candidate, &stable, &judge]);
-    agent.request.query.confirm = Some(true);
-    agent.request.query.compare_responses = Some(true);
+    agent.request.query.confirms = true;
+    agent.request.query.compares_responses = true;
     let details = agent.observe().await.unwrap().details;
     assert_eq!(details.pairwise, None);
     assert_eq!(details.cases.unwrap().confirmation.unwrap().loss.unwrap().loss, Loss::OneText);

@@ -181,7 +181,7 @@ async fn a_hotfix_without_an_end_marker_passes_with_a_warning_while_stable_is_do
     let fields = "tests: [{turns: [{message: a, assert: [{type: contains, value: 5 days}]}]}]";
     let observed = Agent::new(&candidate.url, &down.url, fields).observe().await.unwrap();
     assert_eq!(observed.details.cases.unwrap().passed, 1);
-    assert!(observed.measured.warnings[0].contains("may have been cut off"));
+    assert!(observed.measured.warnings.iter().any(|warning| warning.contains("may have been cut off")));
 }
 
 const TWO_PIECES: &str = "{delta: 5 d}, {delta: ays}";

@@ -62,15 +62,13 @@ async fn a_wait_beyond_the_timeout_fails_a_case_only_at_the_fifth_attempt() {
 }
 
 #[tokio::test]
-async fn refusals_fail_their_cases_only_if_stable_clearly_has_fewer() {
-    let fields = format!("concurrency: 1, tests: [{}]", ["{turns: [{message: a}]}"; 20].join(", "));
-    // Stable gets cases only while they can still change the result.
-    for ([own, other], passed, of_stable) in [([10, 99], 20, 0), ([3, 3], 20, 4), ([3, 99], 11, 20)] {
+async fn refusals_fail_the_candidate_only_if_stable_clearly_has_fewer() {
+    let fields = format!("concurrency: 1, tests: [{}]", ["{turns: [{message: a}]}"; 40].join(", "));
+    for ([own, other], fails) in [([10, 99], false), ([3, 3], false), ([3, 99], true)] {
         let (pod, stable) = (busy(own, refusal(503, 0)).await, busy(other, refusal(503, 0)).await);
         let cases = Agent::new(&pod.url, &stable.url, &fields).measure().await.unwrap();
-        assert_eq!((cases.passed, stable.requests().len()), (passed, of_stable));
-        let why = "HTTP status 429 or 503 for 9 of 29 requests, and for 0 of 20 of stable";
-        assert!(cases.failed.iter().all(|case| case.assertion == why), "{cases:?}");
+        let found = cases.confirmation.unwrap();
+        assert_eq!([found.fails(), found.to_string().contains("HTTP status 429 or 503 for")], [fails; 2], "{found}");
     }
 }
 

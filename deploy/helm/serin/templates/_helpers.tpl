@@ -43,32 +43,17 @@ Without a cluster, `lookup` returns nothing even for a list, and Omnia's CRDs wo
 {{- end }}
 
 {{- /*
-Whether the release has the role for followed Deployments: "true" or empty.
-Users can only grant permissions that they hold, so an upgrade does not add the role unless the values ask for it.
-Without a cluster, `lookup` finds neither role, and the release counts as new.
+The namespaces that Serin watches, as a JSON list. An empty name stands for all namespaces.
+The controller derives the same list in `settings/namespaces.rs`.
 */}}
-{{- define "serin.hasFollowRole" -}}
-{{- if kindIs "bool" .Values.rbac.follow }}
-{{- if .Values.rbac.follow }}true{{ end }}
-{{- else if or .Release.IsInstall (include "serin.revertsFollowedApps" .) }}true
-{{- else if include "serin.roleExists" (dict "root" . "feature" "follow") }}true
-{{- else if not (include "serin.roleExists" (dict "root" . "feature" "agents")) }}true
-{{- end }}
-{{- end }}
-
-{{- /* Whether a source without a build has `revertPaths`, which only followed Deployments use: "true" or empty. */}}
-{{- define "serin.revertsFollowedApps" -}}
+{{- define "serin.namespaces" -}}
+{{- $names := dig "kubernetes" "namespaces" list .Values.settings }}
+{{- if not $names }}
+{{- $defaults := .Values.settings.defaults | default dict }}
 {{- range .Values.settings.sources }}
-{{- $build := .build | default ($.Values.settings.defaults).build | default "none" | toString }}
-{{- if and .revertPaths (eq $build "none") }}true{{ break }}{{ end }}
+{{- $own := append (.namespaces | default $defaults.namespaces | default list) (.defaultNamespace | default $defaults.defaultNamespace) }}
+{{- $names = concat $names (compact $own | default (list "default")) }}
 {{- end }}
 {{- end }}
-
-{{- /* Whether the role of `feature` exists for any watched namespace: "true" or empty. */}}
-{{- define "serin.roleExists" -}}
-{{- $name := print .root.Release.Name "-" .feature }}
-{{- range $namespace := dig "kubernetes" "namespaces" (list "") .root.Values.settings }}
-{{- $kind := ternary "Role" "ClusterRole" (ne $namespace "") }}
-{{- if lookup "rbac.authorization.k8s.io/v1" $kind $namespace $name }}true{{ break }}{{ end }}
-{{- end }}
+{{- if has "*" $names }}[""]{{ else }}{{ toStrings $names | uniq | toJson }}{{ end }}
 {{- end }}

@@ -200,17 +200,17 @@
 {{- end }}
 
 {{- /* A role for each feature, and the namespaces that it applies to. An empty name stands for all namespaces. */}}
-{{- $watched := dig "kubernetes" "namespaces" (list "") .Values.settings }}
+{{- $watched := include "serin.namespaces" . | fromJsonArray }}
 {{- $features := dict "agents" $watched }}
 {{- if .Values.rbac.watchSecrets }}{{ $_ := set $features "secrets" $watched }}{{ end }}
 {{- if ne (dig "mesh" "detect" .Values.settings) "never" }}{{ $_ := set $features "routes" $watched }}{{ end }}
 {{- if dig "gateway" true .Values.rbac }}{{ $_ := set $features "gateway" $watched }}{{ end }}
-{{- if include "serin.hasFollowRole" . }}{{ $_ := set $features "follow" $watched }}{{ end }}
+{{- if dig "follow" true .Values.rbac }}{{ $_ := set $features "follow" $watched }}{{ end }}
 {{- $tools := list }}
 {{- range .Values.settings.sources }}
 {{- $tools = concat $tools (.toolNamespaces | default (dig "toolNamespaces" list ($.Values.settings.defaults | default dict)) | default list) }}
 {{- end }}
-{{- if not (has "" $watched) }}{{ $_ := set $features "tools" (uniq $tools) }}{{ end }}
+{{- if not (has "" $watched) }}{{ $_ := set $features "tools" (toStrings $tools | uniq) }}{{ end }}
 {{- if .Values.rbac.statefulSets }}{{ $_ := set $features "statefulsets" $watched }}{{ end }}
 {{- if .Values.rbac.neighbours }}{{ $_ := set $features "neighbours" $watched }}{{ end }}
 {{- if eq (toString .Values.settings.portForward) "true" }}{{ $_ := set $features "port-forward" $watched }}{{ end }}
@@ -219,7 +219,8 @@
 {{- if .Values.workspaces }}{{ $_ := set $features "workspaces" (list "") }}{{ end }}
 {{- if dig "lease" "enabled" true .Values.settings }}{{ $_ := set $features "lease" (list .Release.Namespace) }}{{ end }}
 
-{{- if has "" $watched }}
+{{- /* With `kubernetes.namespaces`, the release must work for a user without cluster-wide permissions. */}}
+{{- if or (has "" $watched) (not (dig "kubernetes" "namespaces" list .Values.settings)) }}
 ---
 # Allows users with the ClusterRole `view`, `edit` or `admin` to run `serin status`.
 apiVersion: rbac.authorization.k8s.io/v1
@@ -259,7 +260,7 @@ kind: {{ $scope }}Role
 metadata:
   name: {{ $name }}
   {{- with $namespace }}
-  namespace: {{ . }}
+  namespace: {{ quote . }}
   {{- end }}
   labels: {{- include "serin.labels" $ | nindent 4 }}
 rules:
@@ -270,7 +271,7 @@ kind: {{ $scope }}RoleBinding
 metadata:
   name: {{ $name }}
   {{- with $namespace }}
-  namespace: {{ . }}
+  namespace: {{ quote . }}
   {{- end }}
   labels: {{- include "serin.labels" $ | nindent 4 }}
 roleRef:

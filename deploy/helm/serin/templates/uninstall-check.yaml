@@ -37,7 +37,7 @@ spec:
                 fi
               done
             - sh
-          args: {{ dig "kubernetes" "namespaces" (list "") .Values.settings | toJson }}
+          args: {{ include "serin.namespaces" . }}
           resources: {{- toYaml .Values.resources | nindent 12 }}
           securityContext:
             readOnlyRootFilesystem: true

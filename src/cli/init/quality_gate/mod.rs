@@ -39,7 +39,7 @@ use trial::try_default_test;
 const DETECTION_MESSAGES: &str = "a few messages that test its answers and its memory";
 const DEFAULT_TEST_MESSAGES: &str = "about twenty general messages, some of which ask it to use its read-only tools";
 
-#[derive(Debug, clap::Args)]
+#[derive(Clone, Debug, clap::Args)]
 #[command(next_help_heading = "Analyses")]
 #[command(group = clap::ArgGroup::new("any_judge").args(["judge", "judge_url"]).multiple(true))]
 #[command(group = clap::ArgGroup::new("any_server").arg("follow").multiple(true))]

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use super::frameworks::Framework;
 use super::gate::expect;
 use super::init::repository;
-use super::program::{in_clone, run};
+use super::program::{in_clone, run, serin_in};
 use serin_test_support::http_server::HttpServer;
 
 /// What a server of `servers.py` has.
@@ -40,21 +40,33 @@ fn assert_graded(port: u16, path: &str, has: Has) {
             json!({"type": "trajectory:tool-used", "value": {"name": "refund", "min": 1, "max": 1}}),
         ]);
     }
-    let tests = json!([{"turns": [turn("Yes", "Yes"), second]}, {"turns": [{"message": "empty"}]}, {"turns": [{"message": "fail"}]}]);
+    let tests = json!([{"turns": [turn("Yes", "Yes"), second]}, {"turns": [{"message": "empty"}]}]);
     let file = directory.path().join("deploy/serin-agent.yaml");
     // A recording has no repeats.
     let generated = fs::read_to_string(&file).unwrap();
-    let generated = generated.replace("confirm: true", "confirm: false").replace("Responses: true", "Responses: false");
     let start = &generated[..generated.rfind("tests:").unwrap()];
-    fs::write(file, format!("{start}concurrency: 1\n          tests: {tests}\n")).unwrap();
-
-    let report: Value =
-        serde_json::from_str(&expect(&directory, &format!("eval assistant-smoke -ojson {url}"), 4, &[])).unwrap();
-    let cases = &report["metrics"][0]["cases"];
+    // No case starts after an error, so each of them ends a run.
+    let cases_of = |tests: Value| {
+        fs::write(
+            &file,
+            format!(
+                "{start}concurrency: 1
+          confirm: false
+          tests: {tests}
+"
+            ),
+        )
+        .unwrap();
+        let output = serin_in(directory.path(), &["eval", "assistant-smoke", "-ojson", &url]);
+        (output.code, serde_json::from_str::<Value>(&output.stdout).unwrap()["metrics"][0]["cases"].take())
+    };
+    let (_, cases) = cases_of(tests);
+    let (code, failing) = cases_of(json!([{"turns": [{"message": "fail"}]}]));
     assert_eq!(cases[0]["result"], "passed", "{cases:#}");
     // Pydantic AI reports an empty answer as an error.
-    assert!(cases[1]["failure"] == "empty answer" || cases[1]["failure"] == cases[2]["failure"], "{cases:#}");
-    assert!(cases[2]["result"] == "error" && !cases[2]["failure"].to_string().contains("404"), "{cases:#}");
+    assert!(cases[1]["failure"] == "empty answer" || cases[1]["failure"] == failing[0]["failure"], "{cases:#}");
+    assert!(code == 4 && failing[0]["result"] == "error", "{failing:#}");
+    assert!(!failing[0]["failure"].to_string().contains("404"), "{failing:#}");
 }
 
 #[test]

@@ -17,6 +17,10 @@ const MAX_QUOTED_RULE: usize = 240;
 pub struct TestCase {
     /// One line that no other case has.
     pub name: String,
+    /// The name in its file, if [`Self::hide_message`] has replaced it.
+    pub(super) written_name: Option<String>,
+    /// Whether its name quotes its message or its variables.
+    pub(super) has_quoting_name: bool,
     pub turns: Vec<TestTurn>,
     /// How many messages a simulated user may send. The only turn then has the goal in place of a
     /// message, and its assertions apply to the whole conversation.
@@ -64,18 +68,19 @@ impl TestCase {
     /// A warning if the case accepts more answers than its author probably intends.
     pub fn warning(&self, query: &ConversationQuery) -> Option<TestsError> {
         let is_checked = query.is_pairwise()
-            || query.compares_responses()
+            || query.compares_responses
             || self.turns.iter().flat_map(|turn| &turn.assertions).any(|assertion| assertion.weight > 0.0);
         let misplaced = self.turns.iter().find_map(|turn| turn.misplaced.clone());
-        if self.confirm == Some(true) && !query.confirms() {
-            let why = "`confirm: true` has no effect on a single case".to_owned();
-            return Some(self.remark(why).hint("set it in `conversation`"));
+        if self.confirm == Some(true) && !query.confirms {
+            let why = "`confirm: true` has no effect, because `conversation` has `confirm: false`".to_owned();
+            return Some(self.remark(why).hint("remove one of them"));
         }
         misplaced.or_else(|| (!is_checked).then(|| self.unchecked.clone()))
     }
 
+    /// A real or a simulated user orders actions, so only its author can allow a repeat.
     pub fn may_repeat(&self) -> bool {
-        self.confirm != Some(false)
+        self.confirm.unwrap_or(!self.is_recorded && self.simulated_turns.is_none())
     }
 
     /// The recorded turns before its first message.
@@ -83,8 +88,12 @@ impl TestCase {
         self.turns.first().map_or(&[], |turn| &turn.history)
     }
 
-    pub fn forbid_repeats(&mut self) {
-        self.confirm = Some(false);
+    /// Replaces a name that quotes the message, because names appear in git and in notifications.
+    pub fn hide_message(&mut self) {
+        if self.has_quoting_name {
+            let neutral = format!("question {:.7}", self.id());
+            self.written_name = Some(std::mem::replace(&mut self.name, neutral));
+        }
     }
 
     /// The same case, whose messages get past a response cache.
@@ -99,7 +108,7 @@ impl TestCase {
     /// Identifies it in the state. Cases of different metrics can have the same name.
     pub fn id(&self) -> String {
         let messages = Vec::from_iter(self.turns.iter().map(|turn| turn.message.as_str()));
-        short_hash(format!("{}\n{}", self.name, messages.join("\n")).as_bytes())
+        short_hash(format!("{}\n{}", self.written_name.as_ref().unwrap_or(&self.name), messages.join("\n")).as_bytes())
     }
 
     /// Changes with each edit that can change its result. The state stores it, so it depends only

@@ -195,13 +195,11 @@ impl<'a> CaseReader<'a> {
         let turn = self.with_request(test, TestTurn { history: question.history, ..turn })?;
         let case = self.add_case(test, &[], vec![turn])?;
         case.is_recorded = question.is_recorded;
-        if case.is_recorded && case.confirm.is_none() {
-            case.forbid_repeats();
-        }
         // Such a file has hundreds of lines without assertions, so it gets one warning for all.
         case.unchecked.path.clear();
         case.unchecked.why = "the file has questions without assertions, so each answer passes".to_owned();
-        case.unchecked.hint = Some("set `compareResponses: true` or `pairwise` in `conversation`".to_owned());
+        case.unchecked.hint =
+            Some("remove `compareResponses: false` and `confirm: false`, or set `pairwise`".to_owned());
         Ok(())
     }
 
@@ -379,6 +377,8 @@ impl<'a> CaseReader<'a> {
         self.bytes += rule.as_ref().map_or(0, String::len);
         self.cases.push(TestCase {
             name,
+            written_name: None,
+            has_quoting_name: !description.is_set() || !chosen.is_empty(),
             turns,
             simulated_turns: None,
             rule,

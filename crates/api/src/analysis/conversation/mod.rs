@@ -81,8 +81,10 @@ pub struct ConversationQuery {
     pub judge: Option<String>,
     /// `None`: the judge does not compare the versions.
     pub pairwise: Option<PairwiseSettings>,
-    pub confirm: Option<bool>,
-    pub compare_responses: Option<bool>,
+    /// Whether a case may be repeated after a miss.
+    pub confirms: bool,
+    /// Whether stable's responses are the expectation. That implies `confirms`.
+    pub compares_responses: bool,
     /// What Serin sends to find out whether stable answers. `None`: the start of the first cases.
     pub check_message: Option<String>,
     /// The name of the Secret with the credential for the agent.
@@ -116,16 +118,6 @@ impl ConversationQuery {
         let mut reader = SpecReader::default();
         let query = reader.conversation("conversation", fields);
         reader.finish(query).map_err(|invalid| invalid.errors[0].to_string())?.ok_or_else(String::new)
-    }
-
-    /// Whether each case runs on both versions, and is repeated after a miss.
-    pub fn confirms(&self) -> bool {
-        self.confirm == Some(true)
-    }
-
-    /// Whether stable's responses are the expectation. That implies `confirm`.
-    pub fn compares_responses(&self) -> bool {
-        self.compare_responses == Some(true)
     }
 
     pub fn is_pairwise(&self) -> bool {
@@ -223,9 +215,9 @@ impl SpecReader {
         if timeout.is_some_and(|timeout| timeout.is_zero() || timeout > MAX_TIMEOUT) {
             self.error(field("timeout"), format!("must be more than 0s and at most {}", render_duration(MAX_TIMEOUT)));
         }
-        let compare_responses = value["compareResponses"].as_bool();
-        let mut confirm = value["confirm"].as_bool();
-        if compare_responses == Some(true) && confirm.replace(true) == Some(false) {
+        let confirms = value["confirm"] != false;
+        let compares_responses = value["compareResponses"].as_bool().unwrap_or(confirms);
+        if compares_responses && !confirms {
             self.error(field("confirm"), "must not be false with compareResponses; set it in single cases instead");
         }
         let protocol = self.protocol(path, value);
@@ -235,8 +227,8 @@ impl SpecReader {
             judge: non_null(value, "/judge").map(|_| self.name(path, value, "/judge/providerRef/name")),
             secret: non_null(value, "/secretRef").map(|_| self.name(path, value, "/secretRef/name")),
             login: self.login(path, value).map(Box::new),
-            confirm,
-            compare_responses,
+            confirms,
+            compares_responses,
             check_message: text(value, "/checkMessage"),
             protocol,
             path: url_path,

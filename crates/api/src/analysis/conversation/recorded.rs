@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::{ChatProtocol, ConversationQuery, TestCase, TestsError};
+use super::{ChatProtocol, TestCase, TestsError};
 use serin_base::text::counted;
 
 /// The field of a test that holds a [`UserQuestion`]. Only the readers of files write it.
@@ -95,14 +95,11 @@ pub fn fit_to_protocol(cases: &mut Vec<TestCase>, protocol: &ChatProtocol) -> Re
 }
 
 /// Checks the cases of a metric with a `verdict`, which draws the same case many times.
-pub fn check_draws(query: &ConversationQuery, cases: &[TestCase]) -> Result<(), String> {
-    let has_single_try = cases.iter().any(|case| case.is_recorded && !case.may_repeat());
-    // Only `confirm` leaves such cases out of the draws.
-    let draws_others = query.confirms() && cases.iter().any(TestCase::may_repeat);
-    if has_single_try && !draws_others {
-        return Err("`verdict` repeats cases, and recorded conversations are not repeated; remove `verdict`, \
-                    or set `confirm: true` in `conversation` and in the lines that are safe to repeat"
-            .to_owned());
+pub fn check_draws(cases: &[TestCase]) -> Result<(), String> {
+    if cases.iter().any(TestCase::may_repeat) {
+        return Ok(());
     }
-    Ok(())
+    Err("`verdict` repeats cases, and recorded conversations and cases with a `goal` are not repeated; \
+         remove `verdict`, or set `confirm: true` in the cases that are safe to repeat"
+        .to_owned())
 }

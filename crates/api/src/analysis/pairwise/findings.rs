@@ -112,7 +112,9 @@ impl PairFindings {
         if let Some((reason, count)) = self.tie_reasons.iter().max_by_key(|(_, count)| **count) {
             remarks.push(format!("most ties: {} ({count})", reason.words()));
         }
-        remarks.extend(self.left_out.map(|count| format!("left out {}", counted(count, "refused case"))));
+        remarks.extend(self.left_out.map(|count| {
+            format!("left out {} that the judge refused or stable did not answer", counted(count, "case"))
+        }));
         if let Some(VersionSizes { candidate, stable }) = self.mean_length {
             remarks.push(format!("mean length {} (stable {stable})", counted(candidate, "character")));
         }

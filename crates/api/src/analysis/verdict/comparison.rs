@@ -10,7 +10,8 @@ use crate::reader::SpecReader;
 use serin_base::ids::MetricValue;
 use serin_base::object::non_null;
 
-const DEFAULT_MARGIN: f64 = 0.1;
+/// The default margin is the share of failures that the condition allows, up to this.
+const MAX_DEFAULT_MARGIN: f64 = 0.1;
 
 /// The share of the risk with which pairs may fail an equal candidate. With all of it, almost 2 %
 /// of them would be rolled back. Live samples stay below 1 % by themselves.
@@ -118,13 +119,6 @@ impl VerdictRule {
         Some(Evidence { samples: count as u64, mean, standing })
     }
 
-    /// The margin and the share of failures that the condition allows, if the margin is greater.
-    pub fn excess_margin(&self) -> Option<[f64; 2]> {
-        let allowed = (self.perfect_mean() - self.threshold.get()).abs();
-        let [margin, allowed] = [self.comparison.as_ref()?.margin.get(), allowed].map(rounded);
-        (margin > allowed).then_some([margin, allowed])
-    }
-
     /// Whether both means are on the wrong side of the threshold.
     pub fn is_missed_by_both(&self, means: [MetricValue; 2]) -> bool {
         means.iter().all(|mean| self.upright(mean.get()) < self.upright(self.threshold.get()))
@@ -165,10 +159,14 @@ impl SpecReader {
         &mut self,
         path: &str,
         verdict: &Value,
+        condition: &SuccessCondition,
         query: &mut MetricQuery,
     ) -> Option<StableComparison> {
-        let margin =
-            non_null(non_null(verdict, "/compareWithStable")?, "/margin").map_or(Some(DEFAULT_MARGIN), Value::as_f64);
+        let threshold = condition.threshold().get();
+        let allowed = rounded(if condition.is_lower_limit() == Some(true) { 1.0 - threshold } else { threshold });
+        // The caller reports a condition that allows no failure.
+        let default = if allowed > 0.0 { allowed.min(MAX_DEFAULT_MARGIN) } else { MAX_DEFAULT_MARGIN };
+        let margin = non_null(non_null(verdict, "/compareWithStable")?, "/margin").map_or(Some(default), Value::as_f64);
         let margin = margin.filter(|margin| *margin > 0.0 && *margin < 1.0).and_then(MetricValue::new);
         if margin.is_none() {
             self.error(

@@ -263,7 +263,7 @@ impl SpecReader {
             let why = "`verdict` needs one of < <= > >=, and a number that is greater than 0 and less than 1";
             self.error(format!("{path}.successCondition"), why);
         }
-        let comparison = self.comparison(path, value, query);
+        let comparison = self.comparison(path, value, condition, query);
         let VerdictLimits { confidence, max_samples, on_undecided } = self.verdict_limits(path, metric, most)?;
         Some(VerdictRule {
             confidence,

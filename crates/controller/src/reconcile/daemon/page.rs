@@ -36,10 +36,9 @@ impl Daemon {
         PageReader::new(settings.cluster_name.to_string(), Some(cluster), branches, sources, Arc::clone(&self.clock))
     }
 
-    /// What the leader has published about the sources, if this is another replica and watches it.
+    /// What the leader has published about the sources, if this is another replica.
     async fn sources_of_leader(&self) -> Option<SourcesStatus> {
-        let is_watched = |lease: &&ObjectKey| self.controller.options.namespaces.permit(&lease.namespace);
-        let lease = self.lease.as_ref().filter(|_| self.leading().is_none()).filter(is_watched)?;
+        let lease = self.lease.as_ref().filter(|_| self.leading().is_none())?;
         let key = ObjectKey::new(Kind::CONFIG_MAP, &lease.namespace, sources_config(&lease.name));
         let config = self.cluster.get(&key).await.ok()??;
         SourcesStatus::from_yaml(config.at("/data")?[SourcesStatus::KEY].as_str()?)

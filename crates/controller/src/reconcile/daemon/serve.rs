@@ -29,7 +29,7 @@ use serin_api::prompt_pack::{PACK_CONTENT, PACK_NAME, PACKS_OF_AGENT};
 use serin_api::switches::SUSPEND_FIELD;
 use serin_api::workload::{AGENT_OF_PART, SCALED_NAME, SCALING_KINDS, WORKLOAD_KINDS};
 use serin_base::ids::SourceName;
-use serin_base::object::{Kind, ObjectKey};
+use serin_base::object::Kind;
 use serin_cluster::Cluster;
 use serin_cluster::api_server::{ApiServer, ApiServerOptions, ConnectError, Connection, RequestObserver, WatchedKind};
 use serin_cluster::simulated::SimulatedCluster;
@@ -39,6 +39,7 @@ use serin_git::host::allowance::Allowance;
 use serin_git::mirror::{Mirror, MirrorSettings};
 use serin_io::clock::Clock;
 use serin_manifest::Namespaces;
+use serin_manifest::apply::Installation;
 use serin_measure::source::MetricSource;
 use serin_workload::WorkloadSettings;
 
@@ -127,7 +128,15 @@ impl DaemonProcess {
             });
             sources.push(Arc::new(new));
         }
+        let installation = match (&cluster, &settings.installation) {
+            (AnyCluster::ApiServer(server), Some(lease)) => {
+                Some(Installation { lease: lease.key(server.default_namespace()) })
+            }
+            (AnyCluster::ApiServer(_) | AnyCluster::Simulated(_), _) => None,
+        };
         let options = ControllerOptions {
+            installation,
+            answers: settings.answers,
             cluster_name: settings.cluster_name.clone(),
             namespaces: match &settings.cluster {
                 ClusterAccess::Kubernetes { namespaces, .. } => namespaces.clone(),
@@ -143,17 +152,14 @@ impl DaemonProcess {
         controller.telling.page_url.clone_from(&settings.ui_url);
         let health = Health::new();
         let leadership = match (&cluster, &settings.lease) {
-            (AnyCluster::ApiServer(server), Some(lease)) => {
-                let namespace = lease.namespace.as_deref().unwrap_or_else(|| server.default_namespace());
-                Leadership::Elected(Box::new(Elector::new(
-                    cluster.shared(),
-                    ObjectKey::new(Kind::LEASE, namespace, &lease.name),
-                    HolderIdentity::stored_in(&settings.mirror_dir),
-                    Arc::clone(&clock),
-                    metrics.clone(),
-                    health.check("lease", "the first read of the Lease"),
-                )))
-            }
+            (AnyCluster::ApiServer(server), Some(lease)) => Leadership::Elected(Box::new(Elector::new(
+                cluster.shared(),
+                lease.key(server.default_namespace()),
+                HolderIdentity::stored_in(&settings.mirror_dir),
+                Arc::clone(&clock),
+                metrics.clone(),
+                health.check("lease", "the first read of the Lease"),
+            ))),
             (AnyCluster::ApiServer(_) | AnyCluster::Simulated(_), _) => Leadership::Alone,
         };
         let daemon = Daemon::new(controller, cluster.shared(), Arc::clone(&clock), metrics.clone(), leadership);

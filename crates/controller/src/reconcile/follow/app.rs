@@ -126,7 +126,10 @@ impl Controller {
     }
 }
 
-async fn pods_of_workload(cluster: &dyn ClusterReader, workload: &Object) -> Result<Vec<Arc<Object>>, ClusterError> {
+pub(super) async fn pods_of_workload(
+    cluster: &dyn ClusterReader,
+    workload: &Object,
+) -> Result<Vec<Arc<Object>>, ClusterError> {
     let labels = LabelSelector::read(&workload.spec()["selector"]).unwrap_or_default().match_labels;
     let namespace = Some(workload.namespace());
     // All pods of a Helm release have the same instance label, so any other one selects fewer.

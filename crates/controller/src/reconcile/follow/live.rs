@@ -9,8 +9,8 @@ use serin_api::preset::has_routes;
 use serin_api::references::read_by_pods;
 use serin_api::version::content::{ContentItem, VersionContent};
 use serin_api::workload::{
-    AUTOSCALER_KINDS, RolloutMode, SCALED_NAME, STATEFUL_SET, as_agent, deployment_keys, followed_deployment,
-    scaled_deployment, service_name, tested_workload,
+    AUTOSCALER_KINDS, RolloutMode, SCALED_NAME, STATEFUL_SET, as_agent, deployment_keys, floating_tags,
+    followed_deployment, scaled_deployment, service_name, tested_workload,
 };
 use serin_base::ids::AgentKey;
 use serin_base::object::{Kind, Object, ObjectKey};
@@ -121,6 +121,12 @@ pub(crate) async fn tool_objects(
     // Argo CD deletes both Deployments at once, and their watches can report that in any order.
     if objects.deployment.as_deref().is_some_and(DeployTool::is_argo_cd) && !has_stable(cluster, agent).await? {
         objects.deployment = cluster.get_unfiltered(&key).await?;
+    }
+    if let Some(deployment) = objects.deployment.as_deref()
+        && !floating_tags(&deployment.spec()["template"]).is_empty()
+        && !has_stable(cluster, agent).await?
+    {
+        objects.own_pods = super::app::pods_of_workload(cluster, deployment).await?;
     }
     // A ScaledObject is last, and so is named instead of the autoscaler that KEDA makes for it.
     for kind in AUTOSCALER_KINDS {

@@ -14,6 +14,7 @@ use crate::reconcile::{Controller, Task};
 use serin_api::preset::Preset;
 use serin_base::ids::{AgentKey, SourceName};
 use serin_base::text::shorten;
+use serin_manifest::Namespaces;
 use serin_manifest::rules::Rules;
 use serin_manifest::{OnEdit, Recipe, SkipRule};
 use serin_report::FormatVersion;
@@ -110,6 +111,7 @@ pub(crate) fn record_of(source: &Source, loaded: Option<&LoadedCommit>) -> Sourc
     let kinds = || rules.kinds.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
     SourceRecord {
         kinds: (rules.kinds != Rules::default().kinds).then(kinds),
+        namespaces: (rules.namespaces != Namespaces::Any).then(|| rules.namespaces.names().join(",")),
         service_accounts: Some(rules.service_accounts.join(",")).filter(|accounts| !accounts.is_empty()),
         skip: Some(SkipRule::list(rules.skip.clone())).filter(|list| !list.is_empty()),
         revert_paths: rules

@@ -26,6 +26,8 @@ pub struct StatusMemory {
     pub(super) applied: AppliedCommits,
     pub(super) tools: synced_tools::SyncedTools,
     pub(super) drift: drift::RecentDrift,
+    /// See `ClusterRecord::identity`.
+    pub(super) identity: tokio::sync::OnceCell<std::collections::BTreeSet<String>>,
 }
 
 impl StatusMemory {
@@ -36,6 +38,7 @@ impl StatusMemory {
             applied: AppliedCommits::default(),
             tools: synced_tools::SyncedTools::default(),
             drift: drift::RecentDrift::default(),
+            identity: tokio::sync::OnceCell::new(),
         }
     }
 }

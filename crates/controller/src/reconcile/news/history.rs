@@ -6,6 +6,7 @@ use crate::reconcile::Controller;
 use crate::reconcile::news::{News, Receiver};
 use serin_engine::facts::Fact;
 use serin_report::RolloutStart;
+use serin_report::transcripts::AnswersInGit;
 
 pub(super) struct Histories;
 
@@ -14,7 +15,10 @@ impl Receiver for Histories {
         let cache = &controller.status.cache;
         match *news {
             News::Facts { world, facts, report, commit } => {
-                facts.iter().for_each(|fact| cache.add_fact(&world.agent.agent_key(), fact, commit, report, now));
+                for fact in facts {
+                    let fact = for_git(fact.clone(), controller.options.answers);
+                    cache.add_fact(&world.agent.agent_key(), &fact, commit, report, now);
+                }
                 if let Some(Fact::Started { rollout, .. }) = facts.iter().rfind(|it| matches!(it, Fact::Started { .. }))
                 {
                     cache.set_start(&world.agent.agent_key(), rollout, RolloutStart::of(&world.agent, &report.state));
@@ -23,4 +27,12 @@ impl Receiver for Histories {
             News::Pushed { decision, commit, .. } => cache.add_commit(decision, commit, now),
         }
     }
+}
+
+/// Commits, pull requests and the status branch all take their texts from the histories.
+fn for_git(mut fact: Fact, answers: AnswersInGit) -> Fact {
+    if let (Fact::Measured { measurement, .. }, AnswersInGit::Omitted) = (&mut fact, answers) {
+        *measurement = measurement.without_answers();
+    }
+    fact
 }

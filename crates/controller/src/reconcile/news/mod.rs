@@ -8,6 +8,7 @@ mod events;
 mod history;
 pub(super) mod log;
 mod notifications;
+mod transcripts;
 
 use async_trait::async_trait;
 use jiff::Timestamp;
@@ -20,8 +21,13 @@ use serin_engine::input::world::World;
 use serin_engine::status::report::RolloutReport;
 use serin_manifest::decision::Decision;
 
-const RECEIVERS: [&dyn Receiver; 4] =
-    [&log::LogAndMetrics, &history::Histories, &notifications::StartNotifications, &events::KubernetesEvents];
+const RECEIVERS: [&dyn Receiver; 5] = [
+    &log::LogAndMetrics,
+    &history::Histories,
+    &notifications::StartNotifications,
+    &transcripts::Transcripts,
+    &events::KubernetesEvents,
+];
 
 /// What has happened to an agent.
 pub(super) enum News<'a> {

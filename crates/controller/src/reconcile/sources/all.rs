@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use crate::reconcile::sources::{LoadedCommit, Source};
 use serin_base::ids::{AgentKey, CommitSha, SourceName};
 use serin_base::object::{Object, ObjectKey};
+use serin_manifest::apply::Installation;
 use serin_manifest::apply::ownership::{ObjectOwner, SourceView, SourceViews, tracked_by};
 use serin_manifest::rules::Rules;
 
@@ -17,14 +18,15 @@ pub struct Sources {
     by_name: BTreeMap<SourceName, Arc<Source>>,
     /// In the order of the settings. A new object belongs to the first source that contains it.
     in_order: Vec<Arc<Source>>,
+    installation: Option<Installation>,
     /// Objects of sources that were removed from the settings. Used to report changes only.
     left_behind: Mutex<BTreeMap<String, BTreeSet<ObjectKey>>>,
 }
 
 impl Sources {
-    pub(crate) fn new(in_order: Vec<Arc<Source>>) -> Self {
+    pub(crate) fn new(in_order: Vec<Arc<Source>>, installation: Option<Installation>) -> Self {
         let by_name = in_order.iter().map(|source| (source.options.name.clone(), Arc::clone(source))).collect();
-        Self { by_name, in_order, left_behind: Mutex::default() }
+        Self { by_name, in_order, installation, left_behind: Mutex::default() }
     }
 
     pub fn get(&self, name: &SourceName) -> Option<&Arc<Source>> {
@@ -38,13 +40,13 @@ impl Sources {
 
     /// What each source contains now.
     pub(crate) fn current_views(&self) -> Views<'_> {
-        Views(self.in_order.iter().map(|source| View::of(source)).collect())
+        Views(self.in_order.iter().map(|source| View::of(source, self.installation.as_ref())).collect())
     }
 
     /// What each source contains, for a sync of `about` to `commit`.
     pub(crate) fn views(&self, about: &Source, commit: &CommitSha) -> Views<'_> {
         let view = |source| {
-            let view = View::of(source);
+            let view = View::of(source, self.installation.as_ref());
             let is_elsewhere = view.loaded.as_ref().is_some_and(|loaded| loaded.commit != *commit);
             View { is_behind: is_elsewhere && source.is_sibling_of(about), ..view }
         };
@@ -74,7 +76,8 @@ impl Sources {
 
     /// The source that owns a live object, by its tracking annotation.
     pub(crate) fn owner_of(&self, live: &Object) -> Option<&Arc<Source>> {
-        let owner = tracked_by(live)?;
+        let is_of_rival = self.installation.as_ref().is_some_and(|own| own.rival_of(live).is_some());
+        let owner = tracked_by(live).filter(|_| !is_of_rival)?;
         self.iter().find(|source| source.options.name.as_str() == owner)
     }
 
@@ -120,7 +123,8 @@ impl Sources {
         })
     }
 
-    /// Whether an object belongs to a source that is not in the settings. Serin does not change it.
+    /// Whether an object belongs to another installation, or to a source that is not in the
+    /// settings. Serin does not change it.
     pub(crate) fn is_foreign(&self, live: &Object) -> bool {
         tracked_by(live).is_some() && self.owner_of(live).is_none()
     }
@@ -157,6 +161,7 @@ pub(crate) struct Views<'a>(Vec<View<'a>>);
 
 struct View<'a> {
     source: &'a Source,
+    installation: Option<&'a Installation>,
     loaded: Option<Arc<LoadedCommit>>,
     is_behind: bool,
 }
@@ -169,13 +174,14 @@ impl Views<'_> {
 }
 
 impl<'a> View<'a> {
-    fn of(source: &'a Source) -> Self {
-        Self { source, loaded: source.loaded(), is_behind: false }
+    fn of(source: &'a Source, installation: Option<&'a Installation>) -> Self {
+        Self { source, installation, loaded: source.loaded(), is_behind: false }
     }
 
     fn source_view(&self) -> SourceView<'_> {
         SourceView {
             source: &self.source.options.name,
+            installation: self.installation,
             adopts_from: &self.source.options.adopt_from,
             rules: Cow::Borrowed(&self.source.options.rules),
             desired: self.loaded.as_ref().map(|loaded| &loaded.desired),

@@ -154,6 +154,20 @@ impl Source {
         loaded.inspect_err(|error| self.remote.load_failed(commit, error))
     }
 
+    /// Refuses a `tip` that is older than the `applied` commit, if commits must be signed. An old
+    /// commit keeps its valid signature, so a reset to it needs no key.
+    pub(crate) async fn refuse_reset(&self, applied: &CommitSha, tip: &CommitSha) -> Result<(), RepositoryError> {
+        let is_guarded = self.options.requires_signatures && self.options.branch.is_some();
+        if !is_guarded || !self.repository.contains(applied, tip).await? {
+            return Ok(());
+        }
+        let (from, to) = (applied.short(), tip.short());
+        let why = format!("the branch was reset from {from} to the older commit {to}; push a new signed commit");
+        let error = RepositoryError::Unsigned { why };
+        self.remote.load_failed(tip, &error);
+        Err(error)
+    }
+
     /// Reads the history of unreadable files, so that other objects can be pruned. Returns
     /// whether there were any to read.
     pub async fn read_history(&self) -> Result<bool, RepositoryError> {

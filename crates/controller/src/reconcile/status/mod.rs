@@ -26,6 +26,7 @@ use serin_base::commit::message::with_prefix;
 use serin_base::ids::{AgentKey, BranchName, CommitSha, SourceName, TreePath};
 use serin_base::object::{Kind, ObjectKey};
 use serin_git::{NewCommit, Publication, PublishOutcome};
+use serin_manifest::ChartSettings;
 use serin_report::applied::SourceRecord;
 use serin_report::status::AgentStatus;
 use serin_report::status_branch::{
@@ -150,15 +151,20 @@ impl Controller {
     async fn write_status_branch(&self, leading: &Leading, target: &StatusTarget<'_>) -> Result<(), PassError> {
         let StatusTarget { writer, branch, sources, pass } = target;
         let repository = &writer.repository;
+        let identity = self.identity().await?;
         for _ in 0..MAX_CONFLICTS {
             let tip = repository.fetch_branch(branch).await?;
             self.status.branches.fetched(pass, tip.as_ref());
+            if let Some(tip) = &tip {
+                self.check_writer(target, tip).await?;
+            }
             self.read_status_branch(target, tip.as_ref()).await?;
             // Read the records before the statuses, so that no status is older than the commit that
             // its record names.
             let render_record = |name| {
-                let record =
-                    SourceRecord { tools: self.status.tools.records(name), ..self.status.applied.record(name)? };
+                let mut record = self.status.applied.record(name)?;
+                record.tools = self.status.tools.records(name);
+                record.helm = record.helm.map(ChartSettings::without_values);
                 Some(render_source(name, &record))
             };
             let records = Vec::from_iter(sources.iter().filter_map(render_record));
@@ -206,7 +212,7 @@ impl Controller {
             }
             let unpacked = statuses.iter().map(|status| status.unpack());
             let mut files = render_files(&self.options.cluster_name, &overview, unpacked, &histories);
-            files.extend([render_cluster(&self.cluster_record(target))]);
+            files.extend([render_cluster(&self.cluster_record(target, identity))]);
             files.extend(records);
             let mut edits = self.status.branches.edits(pass, &extent, &files);
             edits.retain(|path, _| !unreadable.contains(path));

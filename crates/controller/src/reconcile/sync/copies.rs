@@ -22,6 +22,7 @@ use serin_api::version::without_data;
 use serin_base::ids::SourceName;
 use serin_base::object::{Apply, Expect, FieldManager, Kind, MergePatch, Object, ObjectKey, Part};
 use serin_cluster::ClusterError;
+use serin_manifest::apply::tracked_by;
 use serin_manifest::workload::followed::used_by_pods;
 
 /// How long a copy stays while some agents have had no pass since the start.
@@ -111,7 +112,11 @@ impl Controller {
             return Ok(Some(why));
         }
         let Some(original) = self.find_content(source, loaded, item).await? else { return Ok(None) };
-        let (object, key) = (item.copy_of(&original, &source.options.name), item.copy_key());
+        let key = item.copy_key();
+        let mut object = item.copy_of(&original, &source.options.name);
+        if let Some(installation) = &self.options.installation {
+            installation.mark(&mut object);
+        }
         let apply = Apply { object, manager: FieldManager::Rollout, expect: Expect::Absent, part: Part::Main };
         let writer = source.options.writer(&key.namespace);
         let cluster = self.cluster.as_writer(leading, writer.as_deref())?;
@@ -188,6 +193,11 @@ impl Controller {
         let live = if is_unused() { self.get(key).await? } else { None };
         let maker = |live: &Arc<Object>| self.sources.get(&SourceName::new(live.label(COPY_LABEL)?)).zip(live.uid());
         let Some((source, uid)) = live.as_ref().and_then(maker) else { return Ok(NextTasks::default()) };
+        let is_marked =
+            live.as_ref().zip(self.options.installation.as_ref()).is_some_and(|(it, own)| own.has_marked(it));
+        if !is_marked && self.has_foreign_agent(&key.namespace).await? {
+            return Ok(NextTasks::default());
+        }
         if self.has_unseen_users().await? || self.is_used_without_agent(key).await? {
             let later = vec![self.later(Task::Object(key.clone()), UNUSED_RETRY)];
             return Ok(NextTasks { later, ..NextTasks::default() });
@@ -198,6 +208,13 @@ impl Controller {
             self.cluster.as_writer(leading, writer.as_deref())?.delete(key, &uid).await?;
         }
         Ok(NextTasks::default())
+    }
+
+    /// Whether an agent of another installation may need a copy in this `namespace`.
+    async fn has_foreign_agent(&self, namespace: &str) -> Result<bool, PassError> {
+        let Some(own) = &self.options.installation else { return Ok(false) };
+        let agents = self.cluster.list(&Kind::AGENT_RUNTIME, Some(namespace)).await?;
+        Ok(agents.iter().any(|agent| tracked_by(agent).is_some() && !own.has_marked(agent)))
     }
 
     /// Whether the stable Deployment of a followed agent has outlived it, and reads this `copy`.

@@ -9,7 +9,7 @@ use serin_cluster::policy::{Policies, PolicyFinding, Request, Verdict};
 pub struct PolicyReview {
     /// Why the write is refused.
     pub denial: Option<String>,
-    /// Warnings, and policies that only the API server can evaluate.
+    /// Warnings, and policies with `failurePolicy: Ignore` that Serin cannot evaluate.
     pub notes: Vec<String>,
 }
 
@@ -26,7 +26,7 @@ impl PolicyReview {
             Err(problem) => return Self { denial: Some(format!("invalid policy: {problem}")), notes: Vec::new() },
         };
         let (denials, notes): (Vec<_>, Vec<_>) =
-            findings.iter().partition(|finding| finding.verdict == Verdict::Denied);
+            findings.iter().partition(|finding| matches!(finding.verdict, Verdict::Denied | Verdict::Failed));
         let text = |finding: &PolicyFinding| match finding.field.as_str() {
             "" => finding.to_string(),
             field => format!("{field}: {finding}"),

@@ -202,7 +202,15 @@ fn details(line: RolloutLine) -> String {
     let rows = String::from_iter(line.failed.iter().filter_map(row));
     let agent = code_cell(&line.agent.to_string());
     let header = format!("\n| Failed case of {agent} | Stable | Candidate | Reason |\n|---|---|---|---|\n");
-    let failed = if rows.is_empty() { rows } else { header + &rows };
+    let names = String::from_iter(line.failed.iter().map(|case| table_row([&case.case, &case.assertion], MAX_QUOTED)));
+    let failed = if !rows.is_empty() {
+        header + &rows
+    } else if !names.is_empty() {
+        let command = code_cell(&format!("serin status {}", line.agent));
+        format!("\n| Failed case of {agent} | Reason |\n|---|---|\n{names}\nTo see the answers, run {command}.\n")
+    } else {
+        String::new()
+    };
     let compared = line.comparison.map(|result| comparison(&line.agent, result)).unwrap_or_default();
     failed + &compared + &line.hint.map(|hint| format!("\nNext: {hint}.\n")).unwrap_or_default()
 }

@@ -167,6 +167,10 @@ pub(crate) fn event_not_recorded(agent: &AgentKey, error: &ClusterError) {
     warn!(%agent, %error, "cannot record an event");
 }
 
+pub(crate) fn transcripts_not_stored(agent: &AgentKey, error: &dyn std::error::Error) {
+    warn!(%agent, %error, "cannot store the answers of failed test cases");
+}
+
 pub(crate) fn credential_unreadable(secret: &ObjectKey, error: &ClusterError) {
     warn!(%secret, %error, "cannot read the credential of a provider; pods are not replaced when it changes");
 }

@@ -8,6 +8,7 @@ use futures::{FutureExt as _, StreamExt as _};
 use jiff::Timestamp;
 use tokio::sync::Mutex;
 
+use crate::status_reader::read_transcripts;
 use crate::ui::page::ListedAgent;
 use serin_api::names::candidate_of;
 use serin_api::workload::{deployment_keys, service_name};
@@ -18,6 +19,7 @@ use serin_engine::RouterKind;
 use serin_engine::state::recorded::RolloutState;
 use serin_report::RolloutStart;
 use serin_report::change::pack_contents;
+use serin_report::transcripts::AgentTranscripts;
 use serin_report::view::AgentView;
 
 pub(super) struct ClusterAgents {
@@ -87,6 +89,10 @@ impl ClusterAgents {
         }
         let view = AgentView::of_cluster(&agent, &objects, now);
         Ok(Some(ListedAgent::new(view, state.and_then(|state| RolloutStart::of(&agent, &state)))))
+    }
+
+    pub(super) async fn transcripts(&self, agent: &AgentKey) -> Result<AgentTranscripts, String> {
+        read_transcripts(&*self.cluster, agent).await
     }
 
     /// Whether the watches of these namespaces deliver changes.

@@ -42,7 +42,7 @@ pub struct SourcesReport {
     pub outdated: Option<String>,
 }
 
-/// Tells the state of the sources, without a request to a server.
+/// Tells the state of the sources.
 #[async_trait]
 pub trait SourcesReader: Send + Sync {
     async fn report(&self) -> SourcesReport;

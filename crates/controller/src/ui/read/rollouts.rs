@@ -70,6 +70,13 @@ impl PageReader {
             }
         }
         details.rollout = id.and_then(|id| listed.and_then(|it| it.rollout(id, on_branch.clone()))).or(on_branch);
+        // Without a listed agent, its namespace may not be watched.
+        if let (Some(cluster), Some(rollout), Some(_)) = (&self.cluster, &mut details.rollout, listed) {
+            match cluster.transcripts(agent).await {
+                Ok(transcripts) => transcripts.complete(&rollout.rollout, &mut rollout.metrics),
+                Err(why) => details.notes.push(why),
+            }
+        }
         let branch = found.as_ref().map(|(index, _)| &self.branches[*index]);
         let of_source = || overview.links.get(&listed?.source()?).cloned();
         details.links = branch.and_then(|branch| branch.links.clone()).or_else(of_source);

@@ -32,6 +32,12 @@ use serin_base::ids::{AgentKey, Weight};
 use serin_base::object::{Kind, Object, ObjectKey};
 use serin_workload::{AgentSide, WorkloadSettings, owned_by, render_track_service, service_port};
 
+/// The domains in the controller names of Envoy Gateway, Contour and kgateway.
+const TIMING_OUT: [&str; 3] = ["gateway.envoyproxy.io", "projectcontour.io", "kgateway.dev"];
+
+/// In Gateway API, this value disables a timeout.
+const NO_TIMEOUT: &str = "0s";
+
 const MODE: &str = "gateway";
 
 /// The field of an EndpointSlice with the name of its Service.
@@ -294,10 +300,20 @@ fn own_route(agent: &AgentContext<'_>, live: Option<&Arc<Object>>) -> Option<Obj
     let mut rule = json!({"matches": [{"path": {"type": "PathPrefix", "value": "/"}}], "backendRefs": [backend]});
     if let Some(timeout) = timeout {
         rule["timeouts"] = json!({"request": timeout});
+    } else if live.is_some_and(|live| has_default_timeout(live)) {
+        rule["timeouts"] = json!({"request": NO_TIMEOUT});
     }
     route.set(&["spec"], json!({"parentRefs": parents.into_iter().map(parent).collect::<Value>(), "rules": [rule]}));
     if hostnames.as_array().is_some_and(|hostnames| !hostnames.is_empty()) {
         route.set(&["spec", "hostnames"], hostnames);
     }
     Some(route)
+}
+
+/// Whether the gateways of a `route` would end a streamed answer after 15 seconds. Other gateways
+/// have no such default, or refuse a route with `timeouts`.
+fn has_default_timeout(route: &Object) -> bool {
+    let controllers = Vec::from_iter(route.texts("/status/parents/*/controllerName"));
+    let has_default = |name: &&str| name.split('/').next().is_some_and(|domain| TIMING_OUT.contains(&domain));
+    !controllers.is_empty() && controllers.iter().all(has_default)
 }

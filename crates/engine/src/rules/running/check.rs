@@ -11,9 +11,9 @@ use crate::rules::isolation::has_conversations;
 use crate::rules::measuring::{FoundTemplate, find_template};
 use crate::rules::outcome::Transition;
 use crate::state::check::{CheckCause, CheckOutcome, CheckRecord};
+use serin_api::Step;
 use serin_api::analysis::Metric;
 use serin_api::analysis::responses::RememberedResponses;
-use serin_api::{ConversationQuery, Step};
 use serin_base::object::short_hash;
 use serin_base::text::inert;
 use serin_measurement::cases::TestedCases;
@@ -22,7 +22,7 @@ use serin_measurement::request::{ConversationPurpose, Measurement};
 use serin_workload::AgentSide;
 
 /// So many attempts take 90 seconds, which outlasts a short outage.
-const UNANSWERED_ATTEMPTS: u32 = 3;
+pub(crate) const UNANSWERED_ATTEMPTS: u32 = 3;
 
 /// The templates of the steps that have test conversations.
 pub(super) struct CheckTests<'a> {
@@ -63,7 +63,7 @@ impl<'a> CheckTests<'a> {
 
     /// After a rollback, only `confirm` allows an additional run.
     pub(super) fn metrics(&self, cause: CheckCause) -> Vec<&Metric> {
-        let confirms = |metric: &Metric| metric.query.conversation().is_some_and(ConversationQuery::confirms);
+        let confirms = |metric: &Metric| metric.query.conversation().is_some_and(|query| query.confirms);
         let all = self.templates.iter().flat_map(|template| &template.metrics);
         all.filter(|metric| is_test(metric) && (cause != CheckCause::Rollback || confirms(metric))).collect()
     }

@@ -26,6 +26,7 @@ use crate::rules::outcome::Transition;
 use crate::state::check::{CheckCause, CheckRecord};
 use crate::state::recorded::RolloutState;
 use check::CheckTests;
+pub(crate) use check::UNANSWERED_ATTEMPTS;
 use serin_manifest::decision::RollbackReason;
 
 pub(crate) use probe::is_message_pending;

@@ -130,7 +130,7 @@ pub(super) fn new_suspect<'a>(agent: &AgentContext<'a>, state: &RolloutState) ->
     let suspect = result.details.suspect.as_ref()?;
     let is_known = check.is_some_and(|check| check.suspect.as_ref() == Some(suspect) && check.at >= result.at);
     // Without `confirm`, only a rollback justifies repeats.
-    let confirms = metric_of(agent, suspect)?.query.conversation()?.confirms();
+    let confirms = metric_of(agent, suspect)?.query.conversation()?.confirms;
     (!is_known && (confirms || state.pods.timers.failure.is_some())).then_some(suspect)
 }
 

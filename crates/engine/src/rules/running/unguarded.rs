@@ -96,12 +96,11 @@ impl CaseEvidence<'_> {
 fn excusable_cases(agent: &AgentContext<'_>, metric: &Metric) -> Vec<TestCase> {
     let Some(query) = metric.query.conversation() else { return Vec::new() };
     let Ok(request) = conversation_request(agent, metric, query, None) else { return Vec::new() };
-    let is_repeated = query.confirms() || request.runs_alone() && query.confirm.is_none();
     let mut cases = read_cases(query, request.config_map.as_deref()).unwrap_or_default();
     // The ID of a case depends on the message that is sent.
     if fit_to_protocol(&mut cases, &request.protocol).is_err() {
         return Vec::new();
     }
-    cases.retain(|case| is_repeated && case.may_repeat() && !case.is_required);
+    cases.retain(|case| query.confirms && case.may_repeat() && !case.is_required);
     cases
 }

@@ -232,7 +232,7 @@ impl Pass<'_> {
         let is_repeated = earlier.is_some_and(|index| index + 1 == self.analysis.failures.len());
         let is_first_pass = self.analysis.metrics.iter().all(|metric| metric.taken() <= 1);
         let is_shown = metric.verdict.is_some()
-            || metric.query.conversation().is_some_and(|query| query.confirms())
+            || metric.query.conversation().is_some_and(|query| query.confirms)
             || self.analysis.records(metric).is_some_and(MetricRecords::has_lost_pairwise);
         let is_last = is_shown || is_repeated && (is_first_pass || metric.query.conversation().is_some());
         self.analysis.stopped_generation = is_last.then(|| self.agent.world.agent.generation());

@@ -159,6 +159,7 @@ fn of_stable(agent: &AgentContext<'_>, next: &Transition) -> Vec<ReleaseFinding>
     found.extend(
         first_version::problem(agent, state).map(|it| ReleaseFinding::of(VerdictCause::FirstVersionFailed, it)),
     );
+    found.extend(first_version::untested(state).map(|it| ReleaseFinding::of(VerdictCause::FirstVersionNotTested, it)));
     let has_run = state.stable.as_ref().is_some_and(|stable| stable.digest == agent.stable.digest);
     let is_promoting = state.active.as_ref().is_some_and(|rollout| rollout.phase == Phase::Promoting);
     if !has_run || is_promoting || state.active.is_some() && agent.candidate_available() > 0 {

@@ -81,6 +81,7 @@ pub enum VerdictCause {
     Testing,
     /// Requests do not reach the pods, or get no answer.
     Outage,
+    FirstVersionNotTested,
     /// New pods cannot start, or the Service does not fit them. Users may still get answers.
     AtRisk,
     /// Stable still has pods of a promotion that was undone.
@@ -145,9 +146,11 @@ impl VerdictCause {
             | Self::Outage
             | Self::AtRisk
             | Self::CommitFailed => VerdictState::Failed,
-            Self::NotTested | Self::CannotStart | Self::Reverted | Self::RejectedEarlierStage => {
-                VerdictState::NeedsPerson
-            }
+            Self::NotTested
+            | Self::FirstVersionNotTested
+            | Self::CannotStart
+            | Self::Reverted
+            | Self::RejectedEarlierStage => VerdictState::NeedsPerson,
             Self::ManifestRefused | Self::DeployFailed => VerdictState::NotApplied,
             Self::Corrected | Self::Replaced => VerdictState::Replaced,
         }

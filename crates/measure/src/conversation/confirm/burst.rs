@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::case_record::CaseRecord;
 use super::ledger::{TryLedger, without_prefix};
 use super::losses::LossStanding;
-use crate::conversation::{FailedAnswers, PairwiseTask, sum_up_pairs};
+use crate::conversation::{PairwiseTask, sum_up_pairs};
 use serin_api::analysis::confirm::{CaseFinding, ExcessMisses};
 use serin_base::text::counted;
 
@@ -83,6 +83,6 @@ impl TryLedger {
     fn loses_without(&self, numbers: &BTreeSet<usize>, task: PairwiseTask<'_>) -> bool {
         let others = self.judged.iter().filter(|(number, _)| !numbers.contains(number));
         let pairs = Vec::from_iter(others.map(|(_, pair)| pair.clone()));
-        sum_up_pairs(&pairs, task.settings.verdict, FailedAnswers::Omitted).is_worse()
+        sum_up_pairs(&pairs, task.settings.verdict).is_worse()
     }
 }

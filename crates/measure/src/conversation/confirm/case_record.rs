@@ -75,6 +75,8 @@ impl CaseTry {
 pub(super) struct CaseRecord {
     pub(super) name: String,
     pub(super) is_required: bool,
+    /// `confirm` of the metric. Without it, each miss of the candidate counts.
+    metric_confirms: bool,
     /// `confirm` of the case.
     confirms: bool,
     pub(super) may_repeat: bool,
@@ -96,12 +98,13 @@ pub(super) struct LossExample {
 }
 
 impl CaseRecord {
-    pub(super) fn new(case: &TestCase) -> Self {
+    pub(super) fn new(case: &TestCase, metric_confirms: bool) -> Self {
+        let confirms = metric_confirms && case.may_repeat();
         let name = without_controls(&case.name);
-        let confirms = case.may_repeat();
         Self {
             name,
             is_required: case.is_required,
+            metric_confirms,
             confirms,
             may_repeat: confirms,
             tries: Vec::new(),
@@ -170,6 +173,8 @@ impl CaseRecord {
         if !self.may_repeat {
             return if has_passed {
                 CaseFinding::Passed
+            } else if !self.metric_confirms {
+                CaseFinding::Failed
             } else if self.is_silent() || self.is_cut_short() {
                 CaseFinding::Unanswered
             } else if counts.stable.passed > 0 || self.is_required {

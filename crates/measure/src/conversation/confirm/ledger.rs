@@ -16,7 +16,7 @@ use crate::conversation::cache_marks::STILL_CACHED;
 use crate::conversation::case_error::{CaseError, NEITHER_ANSWERS};
 use crate::conversation::runner::failure_name;
 use crate::conversation::unclear_text::EMPTY_ANSWER;
-use crate::conversation::{CASES_PER_REFUSAL, CaseResult, FailedAnswers, JudgedPair, MISSES_IF_DOWN, MissingEvidence};
+use crate::conversation::{CASES_PER_REFUSAL, CaseResult, JudgedPair, MISSES_IF_DOWN, MissingEvidence};
 use crate::no_value::NoValue;
 use serin_api::analysis::confirm::{CaseFinding, ExcessKind, ExcessMisses, MAX_TRIES, PairedTries};
 use serin_api::analysis::conversation::TestCase;
@@ -39,12 +39,16 @@ const MAX_SILENT: usize = 3;
 #[derive(Default)]
 pub struct TryLedger {
     total: usize,
+    /// See [`super::ConfirmedRun::confirms`].
+    confirms: bool,
     stable: StableRole,
     /// Set if the version runs alone.
     earlier: Option<EarlierFailures>,
     pub(super) records: BTreeMap<usize, CaseRecord>,
     /// The comparisons of first tries. A case that cannot be graded has one, but no record.
     pub(super) judged: BTreeMap<usize, JudgedPair>,
+    /// The cases that have ever been compared.
+    compared: BTreeSet<usize>,
     /// How often each case has run, including discarded tries.
     serials: BTreeMap<usize, u32>,
     /// Cases that the next attempt starts again.
@@ -94,13 +98,13 @@ struct TotalTries {
 }
 
 impl TryLedger {
-    pub(super) fn begin_attempt(&mut self, total: usize, has_stable: bool) {
-        self.total = total;
+    pub(super) fn begin_attempt(&mut self, total: usize, confirms: bool, has_stable: bool) {
+        (self.total, self.confirms) = (total, confirms);
         self.stable = if has_stable { StableRole::Compared } else { StableRole::Missing };
         self.repeated_loss = None;
         self.cached.retain(|_, case| !case.may_resend);
         for number in std::mem::take(&mut self.outdated) {
-            if self.records.get(&number).is_none_or(|record| record.may_repeat) {
+            if !confirms || self.records.get(&number).is_none_or(|record| record.may_repeat) {
                 self.records.remove(&number);
                 self.judged.remove(&number);
             }
@@ -171,6 +175,11 @@ impl TryLedger {
         (0..self.total).filter(|number| !self.has_tried(*number) || self.doubted.contains(number)).collect()
     }
 
+    /// The cases whose comparison was discarded, and has to be made again.
+    pub(super) fn discarded_pairs(&self) -> Vec<usize> {
+        self.compared.iter().copied().filter(|number| !self.has_tried(*number)).collect()
+    }
+
     pub fn pairs(&self) -> Vec<JudgedPair> {
         self.judged.values().cloned().collect()
     }
@@ -182,15 +191,9 @@ impl TryLedger {
     }
 
     /// Adds a `result`, which was not graded if `tried` is `None`. See [`CaseRecord::add`].
-    pub(super) fn add(
-        &mut self,
-        number: usize,
-        case: &TestCase,
-        tried: Option<CaseTry>,
-        result: &CaseResult,
-        answers: FailedAnswers,
-    ) -> bool {
+    pub(super) fn add(&mut self, number: usize, case: &TestCase, tried: Option<CaseTry>, result: &CaseResult) -> bool {
         self.judged.extend(result.judged.clone().map(|pair| (number, pair)));
+        self.compared.extend(result.judged.as_ref().map(|_| number));
         self.warnings.extend(result.warnings.iter().cloned());
         let Some(mut tried) = tried else { return true };
         // No second version shows whether a server error comes from the release or from an outage.
@@ -212,9 +215,9 @@ impl TryLedger {
             }
             self.records.remove(&number);
         }
-        let record = self.records.entry(number).or_insert_with(|| CaseRecord::new(case));
-        let is_shown = record.add(tried, result.failed_case(case, answers));
-        if self.has_only_candidate_answered() && self.all_tries().count() >= MISSES_IF_DOWN {
+        let record = self.records.entry(number).or_insert_with(|| CaseRecord::new(case, self.confirms));
+        let is_shown = record.add(tried, result.failed_case(case));
+        if self.has_only_candidate_answered() && self.tries_of_stable().count() >= MISSES_IF_DOWN {
             self.stable = StableRole::Down;
         }
         is_shown
@@ -311,9 +314,10 @@ impl TryLedger {
         usable
     }
 
-    /// The cases that a `verdict` may draw.
+    /// The cases that can tell the versions apart, and whose repeats no error has forbidden.
     pub(super) fn drawable(&self) -> BTreeSet<usize> {
-        self.numbers_where(|record| record.may_repeat && self.finding(record) != CaseFinding::FailingOnBoth)
+        let is_forbidden = |record: &CaseRecord| record.tries.iter().any(|tried| tried.forbids_retry);
+        self.numbers_where(|record| !is_forbidden(record) && self.finding(record) != CaseFinding::FailingOnBoth)
     }
 
     /// `throttling` is set if the candidate is throttled more than stable.
@@ -377,11 +381,7 @@ impl TryLedger {
 
     /// The value is the share of cases that do not count against the candidate. The first tries
     /// stand in for the samples of a `verdict`, which a failed candidate does not get.
-    pub(super) fn observation(
-        &self,
-        confirmation: Confirmation,
-        answers: FailedAnswers,
-    ) -> Result<Observation, String> {
+    pub(super) fn observation(&self, confirmation: Confirmation) -> Result<Observation, String> {
         let mut findings = Vec::from_iter(self.records.values().map(|record| (self.finding(record), record)));
         findings.sort_by_key(|(finding, record)| (*finding, !record.is_required));
         let excess = confirmation.excess.map(|excess| excess.kind);
@@ -405,7 +405,7 @@ impl TryLedger {
             first_tries =
                 first_tries.and(PairCounts::of_case([candidate.is_pass(), stable.is_some_and(TryResult::is_pass)]));
         }
-        cases.failed.splice(..0, self.loss_example(answers));
+        cases.failed.splice(..0, self.loss_example());
         cases.failed.truncate(MAX_FAILED_CASES);
         cases.waivable.truncate(MAX_WAIVED_CASES);
         cases.has_unanswered_failure |=
@@ -464,8 +464,12 @@ impl TryLedger {
         2 * failing.len() > self.records.len() && !failing.iter().all(is_for_person)
     }
 
-    /// Whether the candidate fails a little everywhere.
+    /// Whether the candidate fails a little everywhere. Without `confirm`, the condition says how
+    /// many misses are too many.
     pub(super) fn excess(&self) -> Option<ExcessMisses> {
+        if !self.confirms {
+            return None;
+        }
         let TotalTries { answers, first, all } = self.totals();
         answers
             .excess(ExcessKind::Answers)
@@ -491,12 +495,16 @@ impl TryLedger {
 
     fn has_only_candidate_answered(&self) -> bool {
         self.is_compared()
-            && !self.all_tries().any(|tried| tried.stable.is_some_and(TryResult::is_answer))
+            && self.tries_of_stable().map(TryResult::is_answer).max() == Some(false)
             && self.all_tries().any(|tried| tried.candidate.is_answer())
     }
 
     fn all_tries(&self) -> impl Iterator<Item = &CaseTry> {
         self.records.values().flat_map(|record| &record.tries)
+    }
+
+    fn tries_of_stable(&self) -> impl Iterator<Item = TryResult> {
+        self.all_tries().filter_map(|tried| tried.stable)
     }
 
     fn numbers_with(&self, finding: CaseFinding) -> BTreeSet<usize> {

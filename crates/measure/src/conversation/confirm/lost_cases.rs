@@ -4,7 +4,7 @@ use super::case_record::{CaseRecord, LossExample};
 use super::ledger::{TryLedger, no_answer};
 use super::losses::{LossStanding, ResponseRules};
 use super::response_pair::{ResponsePair, SuspectedLoss};
-use crate::conversation::{CaseResult, FailedAnswers};
+use crate::conversation::CaseResult;
 use crate::no_value::NoValue;
 use serin_api::analysis::confirm::CaseFinding;
 use serin_api::analysis::conversation::TestCase;
@@ -82,14 +82,14 @@ impl TryLedger {
         Some(CaseTranscript { finding: Some(lost.finding), tries: Some(lost.tries), ..transcript })
     }
 
-    pub(super) fn loss_example(&self, answers: FailedAnswers) -> Option<FailedCase> {
+    pub(super) fn loss_example(&self) -> Option<FailedCase> {
         let FoundLoss { confirmed, example, .. } = self.found_loss.as_ref()?;
         let transcript = self.lost_transcript(*example)?;
         Some(FailedCase {
             case: confirmed.example.clone(),
             assertion: confirmed.loss.to_string(),
             stable: if self.is_compared() { StableResult::Passed } else { StableResult::Unknown },
-            answers: (answers == FailedAnswers::Quoted).then(|| transcript.quoted()),
+            answers: Some(transcript.quoted()),
         })
     }
 }

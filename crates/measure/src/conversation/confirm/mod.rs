@@ -1,4 +1,4 @@
-//! `conversation.confirm`: runs each case on both versions, and repeats it after a miss.
+//! Runs each case on both versions, and repeats it after a miss.
 //! Rollouts and `serin eval` share this code. `api/analysis/confirm.rs` has the statistics.
 //!
 //! | File | Contents |
@@ -30,8 +30,8 @@ use futures::{StreamExt as _, future};
 use parking_lot::MutexGuard;
 
 use super::{
-    CaseResult, CaseRounds, CaseRunner, Comparison, FailedAnswers, FinishedConversations, MissingEvidence,
-    PairwiseTask, refusal_warning,
+    CaseResult, CaseRounds, CaseRunner, Comparison, FinishedConversations, MissingEvidence, PairwiseTask,
+    refusal_warning,
 };
 use crate::no_value::NoValue;
 use crate::{Observation, Places};
@@ -48,8 +48,9 @@ use serin_api::analysis::responses::Loss;
 use serin_base::text::inert;
 use serin_measurement::pairwise::PairwiseResult;
 
-/// Gets each try with the number of its case, and whether it is now the one to show for the case.
-pub type CaseObserver<'a> = &'a (dyn Fn(usize, CaseResult, bool) + Sync);
+/// Gets each try or its error with the number of its case, and whether it is now the one to show
+/// for the case.
+pub type CaseObserver<'a> = &'a (dyn Fn(usize, Result<CaseResult, String>, bool) + Sync);
 
 /// Why a measurement has no result.
 #[derive(Debug, thiserror::Error)]
@@ -78,9 +79,10 @@ pub struct ConfirmedRun<'a> {
     /// Decides the order of `pairwise`, and the draws of a `verdict`.
     pub seed: &'a str,
     pub concurrency: usize,
+    /// `conversation.confirm`. Without it, only a `verdict` runs a case again.
+    pub confirms: bool,
     pub verdict: Option<&'a VerdictRule>,
     pub is_stable_optional: bool,
-    pub answers: FailedAnswers,
     pub bursts: ErrorBursts,
     /// The limit of a namespace, with its name.
     pub places: Option<(&'a Places, &'a str)>,
@@ -93,7 +95,7 @@ impl ConfirmedRun<'_> {
     pub async fn measure(&self) -> Result<Observation, ConfirmError> {
         let log = &self.finished.log;
         let mut warnings = self.runner.prepare(log).await?;
-        self.ledger().begin_attempt(self.cases.len(), self.runner.stable.is_some());
+        self.ledger().begin_attempt(self.cases.len(), self.confirms, self.runner.stable.is_some());
 
         // 1. The first tries. The judge reads only as many as the comparison needs.
         let compared = match self.runner.pairwise() {
@@ -102,8 +104,10 @@ impl ConfirmedRun<'_> {
         };
         let has_lost = matches!(&compared, Ok(Some(result)) if result.is_worse());
         if compared.is_ok() && !has_lost {
-            let untried = self.ledger().untried();
-            self.for_each(untried, |number| self.try_case(number, Comparison::OfAll)).await?;
+            let mut untried = self.ledger().untried();
+            let has_enough = self.runner.pairwise().is_some() && !self.confirms;
+            untried.retain(|number| !has_enough || self.cases[*number].always_runs());
+            self.for_each(untried, |number| self.try_case(number, self.first_comparison())).await?;
         }
 
         // 2. The repeats. A crash interrupts all running cases, so after one they run alone.
@@ -134,13 +138,13 @@ impl ConfirmedRun<'_> {
         if !fails {
             self.ledger().check_evidence(self.is_stable_optional)?;
         }
-        let mut observed = self.ledger().observation(confirmation, self.answers)?;
+        let mut observed = self.ledger().observation(confirmation)?;
         observed.details.pairwise = pairwise.filter(|_| !is_explained);
         for number in 0..self.cases.len() {
             let lost = self.ledger().lost_transcript(number);
             lost.into_iter().for_each(|transcript| self.finished.missed.replace(number, transcript));
         }
-        observed.details.transcripts = self.finished.missed.worst(self.answers, |number| self.ledger().case(number));
+        observed.details.transcripts = self.finished.missed.worst(|number| self.ledger().case(number));
         if !fails && let Some(rule) = self.verdict {
             self.sample(rule, &mut observed.details).await?;
         }
@@ -151,6 +155,20 @@ impl ConfirmedRun<'_> {
 
     fn ledger(&self) -> MutexGuard<'_, TryLedger> {
         self.finished.tries.lock()
+    }
+
+    fn may_repeat(&self, case: &TestCase) -> bool {
+        self.confirms && case.may_repeat()
+    }
+
+    /// Without `confirm`, stable gets a case only to explain a miss or a refusal.
+    fn first_comparison(&self) -> Comparison<'_> {
+        let asks_all = self.confirms || self.finished.log.refusals.has_refusals();
+        match self.runner.comparison {
+            _ if asks_all => Comparison::OfAll,
+            Comparison::Pairwise(_) => Comparison::OfFailures,
+            plain => plain,
+        }
     }
 
     fn width(&self) -> usize {
@@ -178,11 +196,15 @@ impl ConfirmedRun<'_> {
         let rounds = CaseRounds::new(&Vec::from_iter(self.cases), task.settings.verdict, self.seed);
         loop {
             let pairs = self.ledger().pairs();
-            let round = rounds.next(|number| self.ledger().has_tried(number), &pairs);
+            // The other cases may seem to be enough, but a discarded case may well be a loss.
+            let mut round = self.ledger().discarded_pairs();
+            if round.is_empty() {
+                round = rounds.next(|number| self.ledger().has_tried(number), &pairs);
+            }
             if round.is_empty() {
                 let qualifications = &self.finished.log.qualifications;
                 let checked = task.check(&pairs, rounds.planned(), self.runner.judge, qualifications).await;
-                return Ok(task.result(&pairs, checked, self.is_stable_optional, self.answers));
+                return Ok(task.result(&pairs, checked, self.is_stable_optional));
             }
             self.for_each(round, |number| self.try_case(number, self.runner.comparison)).await?;
         }

@@ -17,7 +17,8 @@ use serin_workload::AgentSide;
 impl ConfirmedRun<'_> {
     /// Draws cases until the `rule` decides, and writes the samples to `details`.
     pub(super) async fn sample(&self, rule: &VerdictRule, details: &mut MeasuredDetails) -> Result<(), NoValue> {
-        let drawable = Vec::from_iter(self.ledger().drawable());
+        let mut drawable = Vec::from_iter(self.ledger().drawable());
+        drawable.retain(|number| self.cases[*number].may_repeat());
         if drawable.is_empty() {
             return Err("`verdict` needs a case that may be repeated, and that a version passes".to_owned().into());
         }

@@ -51,6 +51,10 @@ impl ConfirmedRun<'_> {
     /// Runs a case until at least one try counts, or until a cache proves to be in the way.
     pub(super) async fn try_case(&self, number: usize, comparison: Comparison<'_>) -> Result<(), NoValue> {
         let tried = self.try_until_counted(number, comparison).await;
+        if let (Err(error), Some(observer)) = (&tried, self.observer) {
+            let is_first = !self.ledger().has_tried(number);
+            observer(number, Err(error.to_string()), is_first);
+        }
         tried.map_err(|error| error.in_case(&self.cases[number].name))
     }
 
@@ -66,7 +70,7 @@ impl ConfirmedRun<'_> {
             };
             let mut sent = self.send(number, varied.as_ref().unwrap_or(case), comparison).await?;
             let graded = sent.clone().graded_by(self.ledger().repeated_loss.as_ref());
-            let may_resend = case.may_repeat() && !sent.tried.forbids_retry;
+            let may_resend = self.may_repeat(case) && !sent.tried.forbids_retry;
             let cached_side = self.unusable_side(number, &sent, may_resend);
             let is_cached = cached_side.is_some();
             if wording == Wording::Original && may_resend {
@@ -117,7 +121,8 @@ impl ConfirmedRun<'_> {
         let is_compared = self.ledger().is_compared();
         log.skips_stable.store(!is_compared, Ordering::Relaxed);
         let width = self.width();
-        let runner = CaseRunner { comparison, kind: TryKind::Confirmed { first }, ..self.runner };
+        let kind = if self.confirms { TryKind::Confirmed { first } } else { TryKind::Only };
+        let runner = CaseRunner { comparison, kind, ..self.runner };
         let result = runner.run(&id, case, log).await?;
 
         let of_candidate = log.refusals.get(&id, AgentSide::Candidate).unwrap_or_default();
@@ -130,7 +135,7 @@ impl ConfirmedRun<'_> {
         if let Some((Err(why), counts)) = result.stable.as_ref().zip(of_stable)
             && (counts.is_postponed || counts.last_response == LastResponse::RateLimit || names_rate_limit(why))
             && result.candidate.failure.is_some()
-            && case.may_repeat()
+            && self.may_repeat(case)
             && !forbids_retry
         {
             return Err(format!("stable: {why}").into());
@@ -166,13 +171,13 @@ impl ConfirmedRun<'_> {
             ));
         }
         let is_graded = !result.judged.as_ref().is_some_and(JudgedPair::is_ungraded);
-        let mut is_shown = self.ledger().add(number, case, is_graded.then_some(tried), &result, self.answers);
+        let mut is_shown = self.ledger().add(number, case, is_graded.then_some(tried), &result);
         if let Some(pair) = responses {
             is_shown |= pair.skips_approval();
             self.ledger().add_responses(number, pair, result.transcript(case));
         }
         match self.observer {
-            Some(observer) => observer(number, result, is_shown),
+            Some(observer) => observer(number, Ok(result), is_shown),
             None => self.finished.missed.add(number, case, &result, is_shown),
         }
         self.ledger().check_outage(number)

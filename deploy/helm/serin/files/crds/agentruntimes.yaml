@@ -124,7 +124,7 @@ spec:
                         checkRelease:
                           description: >-
                             If true, Serin waits for the app's other workloads, fails a release that breaks them, and tests stable after a
-                            release that starts no rollout. Requires the preset safe.
+                            release that starts no rollout. Defaults to true. Requires the preset safe.
                           type: boolean
                         revertPaths:
                           description: >-
@@ -222,7 +222,8 @@ spec:
                     preset: # not in Omnia
                       description: >-
                         A set of rollout defaults. With safe, every change in git that affects the pods is tested first, and reverted if it
-                        fails. Fields set in the manifest take precedence. With none, the agent does not inherit its source's preset.
+                        fails. Fields set in the manifest take precedence. With none, the agent has no preset. Defaults to safe
+                        with workloadRef, and otherwise to the preset of the source.
                       type: string
                       enum: [safe, none]
                     candidate:
@@ -349,7 +350,7 @@ spec:
                                     name: { type: string, minLength: 1, description: The name of the argument. }
                                     value: { type: string, description: The value of the argument. }
                     after: # not in Omnia
-                      description: Delays the rollout of a new version until another agent has promoted the same PromptPack version and images.
+                      description: Delays the rollout of a new version until another agent has promoted the same images, prompts and models.
                       type: object
                       properties:
                         cluster:
@@ -368,7 +369,9 @@ spec:
                         compare: # not in Omnia
                           description: >-
                             Names of environment variables, ConfigMaps or keys of ConfigMaps, such as a prompt or a model. A new value
-                            also waits for the other agent, which must list the same names. Requires workloadRef.
+                            also waits for the other agent, which must list the same names. Defaults to all keys of ConfigMaps, and to
+                            the variables, arguments and Providers that name a prompt or a model. An empty list compares only the
+                            PromptPack and the images. Names require workloadRef.
                           type: array
                           maxItems: 10
                           x-kubernetes-list-type: atomic
@@ -490,7 +493,7 @@ spec:
                             timeout: # not in Omnia
                               description: >-
                                 The request timeout of the HTTPRoute that Serin creates, such as 10m. A value of 0s disables the timeout.
-                                Defaults to the gateway's timeout.
+                                Defaults to 0s with Envoy Gateway, Contour and kgateway, and otherwise to the gateway's timeout.
                               type: string
                               pattern: '^([0-9]{1,5}(h|m|s|ms)){1,4}$'
                             backendFilters: # not in Omnia

@@ -123,7 +123,7 @@ spec:
                               Prometheus and web queries select the version with {{args.track}} or {{args.variant}}.
                             type: object
                             properties:
-                              margin: { type: number, description: "The amount by which the candidate's mean may be worse, between 0 and 1. Defaults to 0.1." }
+                              margin: { type: number, description: "The amount by which the candidate's mean may be worse, between 0 and 1. Defaults to the share of failures that successCondition allows, and at most to 0.1." }
                       provider:
                         description: >-
                           The source of the measurements. If several providers are set, Serin uses the first in this order: prometheus, web,
@@ -181,7 +181,7 @@ spec:
                                     description: { type: string, description: The name of the test case. Defaults to its first message. }
                                     confirm: # not in Omnia
                                       type: boolean
-                                      description: If false, a metric with `confirm` never repeats this case. If the case is also required, one failure fails the metric.
+                                      description: If false, this case is never repeated. If it is also required, one failure fails the metric. Defaults to true, except for a case with a goal.
                                     required: # not in Omnia
                                       description: If true, the metric fails when this case fails, regardless of the pass rate.
                                       type: boolean
@@ -332,10 +332,10 @@ spec:
                               model: { type: string, description: The value of the model field in openai requests. Defaults to the agent's name. }
                               confirm: # not in Omnia
                                 type: boolean
-                                description: If true, each case runs on both versions, and is repeated if either fails it. One case that only the candidate keeps failing then fails the metric. Flaky cases, and cases that fail on both versions, do not.
+                                description: If true, a case is repeated if either version fails it. One case that only the candidate keeps failing then fails the metric. Flaky cases, and cases that fail on both versions, do not. If false, each case runs once, and each miss of the candidate counts. Defaults to true.
                               compareResponses: # not in Omnia
                                 type: boolean
-                                description: If true, the metric fails if the candidate gives one text to most messages, cuts off its answers, skips an approval, or loses a tool or another part of stable's responses. A case then needs only a message. Implies `confirm`.
+                                description: If true, the metric fails if the candidate gives one text to most messages, cuts off its answers, skips an approval, or loses a tool or another part of stable's responses. A case then needs only a message. Defaults to the value of `confirm`, and requires it.
                               checkMessage: # not in Omnia
                                 type: string
                                 minLength: 1
