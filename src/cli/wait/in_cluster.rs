@@ -61,8 +61,8 @@ pub(super) fn run(args: &WaitArgs, given: &GivenSettings, environment: &Environm
                 None => poller.result(&mut seen).await?,
             };
             // New settings can end this refusal, so the wait goes on.
-            if seen.agent.is_none()
-                && let ChangeResult::Pending(text) = &mut result
+            if let ChangeResult::Pending(text) = &mut result
+                && (seen.agent.is_none() || text == UNOBSERVED)
                 && let Some(why) = refusal.current(&agent, &selection).await
             {
                 *text = format!("{text}: {why}");
