@@ -101,7 +101,7 @@ fn main() {
             return;
         }
         let release = Arc::new(Release { fault, cases, pairs, tries: Mutex::default(), pods: Mutex::default() });
-        let ours = rates(&release, "confirm: true", runs);
+        let ours = rates(&release, "compareResponses: false", runs);
         let baseline = rates(&release, "confirm: false", BASELINE_RUNS.min(runs));
         eprintln!("{name}: {ours:.1?}, baseline {baseline:.1?}");
         table.row(&format!("{name}: rejected"), ours.rejected_percent, Some(baseline.rejected_percent), "%", goal);
@@ -141,7 +141,7 @@ fn main() {
     table.print("the same template without confirm");
 }
 
-/// `confirm` is that field of the template.
+/// `confirm` is the field of the template that decides about repeats.
 fn rates(release: &Arc<Release>, confirm: &str, runs: u64) -> Rates {
     let routes = Router::new().route("/{run}/{party}/v1/chat/completions", post(complete));
     let server = HttpServer::start(0, None, routes.with_state(Arc::clone(release)));

@@ -56,7 +56,7 @@ fn rates(server: &HttpServer, extent: &str, questions: usize, runs: u64) -> Rate
     let template = format!(
         "apiVersion: omnia.altairalabs.ai/v1alpha1\nkind: RolloutAnalysis\nmetadata: {{name: pairs}}\n\
          spec: {{metrics: [{{name: a, interval: 1m, {extent}, successCondition: 'result[0] >= 0.85', provider: \
-         {{conversation: {{judge: {{providerRef: {{name: a}}}}, pairwise: {{purpose: Help}}, tests: {tests}}}}}}}]}}"
+         {{conversation: {{confirm: false, judge: {{providerRef: {{name: a}}}}, pairwise: {{purpose: Help}}, tests: {tests}}}}}}}]}}"
     );
     fs::write(directory.path().join("pairs.yaml"), template).expect("a file");
     let mut rejected = 0;

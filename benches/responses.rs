@@ -60,14 +60,14 @@ fn main() {
         ("loses a tool", Release::LosesTool, runs, Goal::None),
         ("cuts off three cases", Release::LowLimit, runs, Goal::None),
     ] {
-        let ours = rejected(release, "compareResponses", runs);
-        table.row(name, ours, Some(rejected(release, "confirm", BASELINE_RUNS)), "%", goal);
+        let ours = rejected(release, true, runs);
+        table.row(name, ours, Some(rejected(release, false, BASELINE_RUNS)), "%", goal);
     }
     table.print("the same cases with only confirm");
 }
 
-/// The percentage of `runs` in which `serin eval` fails, with this `field` set.
-fn rejected(release: Release, field: &str, runs: u64) -> f64 {
+/// The percentage of `runs` in which `serin eval` fails.
+fn rejected(release: Release, compares_responses: bool, runs: u64) -> f64 {
     let routes = Router::new().route("/{run}/{version}/v1/chat/completions", post(complete));
     let server = HttpServer::start(0, None, routes.with_state(Arc::new(Agent { release, tries: Mutex::default() })));
     let directory = tempfile::tempdir().expect("a directory");
@@ -75,7 +75,7 @@ fn rejected(release: Release, field: &str, runs: u64) -> f64 {
     let tests = Value::from_iter((0..CASES).map(|case| json!({"turns": [{"message": format!("Question {case}")}]})));
     let metric = json!({
         "name": "smoke", "interval": "1m", "count": 1, "successCondition": "result[0] >= 1",
-        "provider": {"conversation": {"protocol": "openai", field: true, "tests": tests}},
+        "provider": {"conversation": {"protocol": "openai", "compareResponses": compares_responses, "tests": tests}},
     });
     let template = json!({
         "apiVersion": "omnia.altairalabs.ai/v1alpha1", "kind": "RolloutAnalysis",
