@@ -124,6 +124,7 @@ class Story:
                 "--mirror-dir=mirror",
             ),
             *(f"--kubeconfig={self.plane.kubeconfig}", "--cluster-name=compare", "--listen=none", "--no-lease"),
+            *(f"--allow-namespace={app.namespace}" for app in APPS),
             *(f"--allow-kind={kind}" for kind in ("*.omnia.altairalabs.ai", "ConfigMap", "Service", "Deployment.apps")),
         ]
         self.controller = self.plane.spawn(self.binary, ["run", *flags])

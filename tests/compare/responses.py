@@ -101,7 +101,10 @@ def template(response: Response) -> dict[str, Any]:
         "interval": "1m",
         "count": 1,
         "successCondition": "result[0] >= 1",
-        "provider": {"conversation": {"protocol": "http", "path": "/chat", "http": http, "tests": tests}},
+        # With repeats, an answer that both versions get wrong is an error, whatever its text.
+        "provider": {
+            "conversation": {"protocol": "http", "path": "/chat", "http": http, "confirm": False, "tests": tests}
+        },
     }
     return {
         "apiVersion": "omnia.altairalabs.ai/v1alpha1",
