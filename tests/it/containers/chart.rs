@@ -27,8 +27,6 @@ impl Installation {
             let fields =
                 written["settings"]["sources"][0].as_object().unwrap().iter().filter(|(field, _)| *field != "repo");
             fields.for_each(|(field, value)| values["settings"]["sources"][0][field] = value.clone());
-            values["rbac"]["neighbours"] = (written["rbac"]["neighbours"] == true).into();
-            values["rbac"]["statefulSets"] = (written["rbac"]["statefulSets"] == true).into();
             values["rbac"]["writeWorkloads"] = (written["rbac"]["writeWorkloads"] != false).into();
         });
     }
@@ -76,7 +74,7 @@ async fn a_release_of_helm_is_handed_over_guarded_and_given_back_without_a_faile
     let traffic = site.outside.keep_posting(&[question], Duration::from_millis(200)).await;
 
     // 1. Serin refuses the Deployment until Helm has let it go.
-    let output = serin_in(site.clone.directory(), &["init", "--namespace", &site.namespace]);
+    let output = serin_in(site.clone.directory(), &["init", "--adopt", "--namespace", &site.namespace]);
     assert_eq!(output.code, 0, "{}{}", output.stdout, output.stderr);
     let next_steps = output.stdout;
     let manifests = with_one_case(&site.clone.read(MANIFESTS), "{ type: not-icontains, value: voucher }")
@@ -203,7 +201,7 @@ async fn a_bad_app_version_is_reverted_with_its_worker_and_the_chart_returns_to_
         output.stdout
     };
 
-    let next_steps = serin(&["init", "-n", &site.namespace, "-f=prod.yaml", "--deployment", AGENT], 0);
+    let next_steps = serin(&["init", "--adopt", "-n", &site.namespace, "-f=prod.yaml", "--deployment", AGENT], 0);
     rename_source(&site.clone, &site.namespace);
     site.clone.push_file("prod.yaml", values, "roll out with Serin");
     site.hand_over(&next_steps).await;

@@ -144,7 +144,7 @@ async fn a_release_of_helm_joins_is_guarded_and_leaves_without_a_failed_request(
 
     // 5. Leave, in the wrong order.
     site.clone.git(&["rm", &agent]);
-    site.clone.push_file(VALUES, &good, "remove the agent");
+    site.clone.push_file(VALUES, &good, "remove the agent\n\nConfirm-Prune: 2");
     site.until("stable serves on", || async {
         site.agent().await["status"].to_string().contains("set its replicas above 0")
     })

@@ -54,7 +54,7 @@ impl Installation {
             TEMPLATE,
             &site.clone.read(TEMPLATE).replacen("  env:", "  envFrom: [{secretRef: {name: key} }]\n          env:", 1),
         );
-        assert_eq!(serin_in(site.clone.directory(), &["init", "-n", &site.namespace]).code, 0);
+        assert_eq!(serin_in(site.clone.directory(), &["init", "--adopt", "-n", &site.namespace]).code, 0);
         let path = "serin/serin-agent.yaml";
         let agent = site.clone.read(path).replace("- setWeight: 100", &format!("{steps}\n      - setWeight: 100"));
         site.clone.push_file(

@@ -62,7 +62,7 @@ async fn leave(twins: &Twins) {
     let site = &twins.site;
     site.clone.pull();
     site.clone.git(&["rm", &twins.agent_file()]);
-    site.clone.commit("remove the agent");
+    site.clone.commit("remove the agent\n\nConfirm-Prune: 2");
     site.clone.push();
     let asks_for_pods = || async { site.agent().await["status"].to_string().contains("set its replicas above 0") };
     site.until("the status asks for the team's pods", asks_for_pods).await;
