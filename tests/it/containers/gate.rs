@@ -72,7 +72,7 @@ async fn a_rude_prompt_and_an_image_that_fails_a_third_of_live_requests_are_reve
     // 2. The judge finds the prompt.
     reverts("Refunds take 5 days.", "Go away.", "its answers are worse than those of stable: lost 20").await;
     let message = site.clone.git(&["log", "-1", "--format=%B"]).replace("\n  ", " ");
-    assert_eq!(message.matches("Reason: It does not help.").count(), 3, "{message}");
+    assert!(message.matches("- Lost \"").count() == 3 && !message.contains("It does not help."), "{message}");
 
     // 3. The image answers all drafted questions, so only live traffic shows its errors.
     let questions = ["hello", "refund", "parcel"].map(|it| json!({"messages": [{"role": "user", "content": it}]}));
