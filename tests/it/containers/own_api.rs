@@ -38,6 +38,7 @@ spec:
       verdict: { compareWithStable: {}, maxSamples: 2000 }
       provider:
         conversation:
+          confirm: false
           protocol: http
           path: /ask
           http: { body: { q: "{{message}}" }, answerPath: "{.reply.text}", toolCallsPath: "{.reply.tools}" }
