@@ -462,3 +462,36 @@ async fn in_a_comparison_each_drawn_case_goes_to_both_versions() {
     assert_eq!(pairs(&bad, &bad).await, Ok([10, 0, 0, 0]));
     assert!(pairs(&down, &down).await.unwrap_err().contains("neither version answers"));
 }
+
+#[tokio::test]
+async fn a_comparison_stops_drawing_while_both_versions_miss_the_condition() {
+    let apology = saying("Sorry").await;
+    for confirm in ["", "confirm: true, "] {
+        // With `confirm`, a case is drawn only if a version has passed it.
+        let calls = AtomicUsize::new(0);
+        let failing_later = TestServer::start(None, move |_| {
+            completion(if calls.fetch_add(1, Ordering::Relaxed) < 2 { "5 days" } else { "Sorry" })
+        })
+        .await;
+        let pod = if confirm.is_empty() { &apology } else { &failing_later };
+        let mut agent = Agent::new(&pod.url, &pod.url, &format!("{confirm}tests: [{REFUND}]"));
+        agent.set_verdict("0.5", "maxSamples: 2000, compareWithStable: {}");
+        assert_eq!(agent.observe().await.unwrap().details.pairs.unwrap().total, 20, "{confirm}");
+    }
+}
+
+#[tokio::test]
+async fn a_required_case_that_both_versions_fail_in_their_only_try_is_tried_again_later() {
+    let is_down = Arc::new(std::sync::atomic::AtomicBool::new(true));
+    let of_server = Arc::clone(&is_down);
+    let pod = TestServer::start(None, move |_| {
+        completion(if of_server.load(Ordering::Relaxed) { "Sorry" } else { "5 days" })
+    })
+    .await;
+    let case = REFUND.replace("description", "required: true, description");
+    let mut agent = Agent::new(&pod.url, &pod.url, &format!("tests: [{case}]"));
+    agent.set_verdict("0.5", "maxSamples: 10, compareWithStable: {}");
+    assert!(agent.observe().await.unwrap_err().ends_with("both versions fail this required case"));
+    is_down.store(false, Ordering::Relaxed);
+    assert_eq!(agent.observe().await.unwrap().details.required.unwrap().passed, 1);
+}

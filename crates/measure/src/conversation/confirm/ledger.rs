@@ -256,6 +256,17 @@ impl TryLedger {
         Ok(())
     }
 
+    /// Checks that no required case is missed by both versions in its only try, as in an outage of
+    /// their model. Prepares the next attempt.
+    pub(super) fn check_shared_misses(&mut self) -> Result<(), NoValue> {
+        let is_shared = |tried: &CaseTry| tried.stable.is_some() && !tried.has_pass();
+        let missed = self.numbers_where(|record| record.is_required && record.tries.iter().all(is_shared));
+        let Some(first) = missed.first() else { return Ok(()) };
+        let why = NoValue::from("both versions fail this required case".to_owned()).in_case(&self.records[first].name);
+        self.outdated.extend(missed);
+        Err(why)
+    }
+
     /// Up to `width` cases that get one more try, those that are most likely broken first.
     /// `has_lost` says that `pairwise` already fails the candidate.
     pub(super) fn next_repeats(&mut self, width: usize, has_lost: bool) -> Vec<usize> {

@@ -105,9 +105,14 @@ impl ConfirmedRun<'_> {
         let has_lost = matches!(&compared, Ok(Some(result)) if result.is_worse());
         if compared.is_ok() && !has_lost {
             let mut untried = self.ledger().untried();
-            let has_enough = self.runner.pairwise().is_some() && !self.confirms;
-            untried.retain(|number| !has_enough || self.cases[*number].always_runs());
+            // The judge has read enough pairs, so only the cases with assertions are left.
+            if self.runner.pairwise().is_some() && !self.confirms {
+                untried.retain(|number| self.cases[*number].always_runs());
+            }
             self.for_each(untried, |number| self.try_case(number, self.first_comparison())).await?;
+        }
+        if !self.confirms && self.verdict.is_some_and(|rule| rule.comparison.is_some()) {
+            self.ledger().check_shared_misses()?;
         }
 
         // 2. The repeats. A crash interrupts all running cases, so after one they run alone.

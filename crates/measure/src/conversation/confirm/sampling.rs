@@ -1,5 +1,5 @@
-//! Draws the samples of a `verdict`. They all belong to one measurement, so that no later one
-//! has to confirm the cases again.
+//! Draws the samples of a `verdict`. Except in an outage, they all belong to one measurement, so
+//! that no later one has to confirm the cases again.
 
 use super::ConfirmedRun;
 use super::wording::Wording;
@@ -41,11 +41,15 @@ impl ConfirmedRun<'_> {
                 .fold(PairCounts::default(), PairCounts::and);
             details.pairs = Some(pairs);
             details.samples = Samples::of_share(f64::from(pairs.candidate) / f64::from(count), count.into());
+            let compared = ComparedSamples::Paired(pairs);
             let evidence = match &rule.comparison {
-                Some(_) => rule.compare(&ComparedSamples::Paired(pairs), None),
+                Some(_) => rule.compare(&compared, None),
                 None => details.samples.as_ref().and_then(|samples| rule.weigh(samples, None)),
             };
-            if evidence.is_none_or(|evidence| !evidence.standing.is_open()) {
+            // An outage of the model would use up all samples, and the status could not name it.
+            let is_outage =
+                rule.comparison.is_some() && compared.means().is_some_and(|means| rule.is_missed_by_both(means));
+            if is_outage || evidence.is_none_or(|evidence| !evidence.standing.is_open()) {
                 return Ok(());
             }
         }
