@@ -474,7 +474,7 @@ async fn other_kinds_have_the_same_verdicts(judges: &Judges) {
     }
     let prompt = "Answer with the key-points first. ".repeat(29_000);
     let with_key = format!("{prompt} key9-{}", "a".repeat(20));
-    let (denied, unknown) = (Some(Verdict::Denied), Some(Verdict::Failed));
+    let (denied, unknown) = (Some(Verdict::Denied), Some(Verdict::FailedClosed));
     for (policy, root, kind, plural, prompt, expected) in [
         ("plural", "/api/v1", "Endpoints", "endpoints", None, denied),
         ("plural", "/api/v1", "ConfigMap", "configmaps", None, denied),

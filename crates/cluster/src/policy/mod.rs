@@ -158,7 +158,7 @@ pub enum Verdict {
     Denied,
     /// Serin cannot evaluate the policy, whose `failurePolicy` then denies the request. A command
     /// only warns, because the controller knows more about the request.
-    Failed,
+    FailedClosed,
     /// The API server would accept it with a warning.
     Warned,
     /// Only the API server can tell.
@@ -183,7 +183,7 @@ impl fmt::Display for PolicyFinding {
         let Self { verdict, policy, message, .. } = self;
         match verdict {
             Verdict::Denied | Verdict::Warned => write!(f, "{message} (policy {policy})"),
-            Verdict::Failed => {
+            Verdict::FailedClosed => {
                 write!(f, "policy {policy} could not be evaluated, and has no `failurePolicy: Ignore`: {message}")
             }
             Verdict::NotEvaluated => write!(f, "policy {policy} could not be evaluated: {message}"),

@@ -57,7 +57,9 @@ impl Policies {
             let (verdict, message) = match objection {
                 Objection::Denied(message) if has(Action::Deny) => (Verdict::Denied, message),
                 Objection::Denied(message) if has(Action::Warn) => (Verdict::Warned, message),
-                Objection::NotEvaluated(why) if has(Action::Deny) && policy.fails_closed => (Verdict::Failed, why),
+                Objection::NotEvaluated(why) if has(Action::Deny) && policy.fails_closed => {
+                    (Verdict::FailedClosed, why)
+                }
                 Objection::NotEvaluated(why) if has(Action::Deny) || has(Action::Warn) => (Verdict::NotEvaluated, why),
                 // The API server only writes it to its audit log.
                 Objection::Denied(_) | Objection::NotEvaluated(_) => return None,

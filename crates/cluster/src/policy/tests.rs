@@ -275,7 +275,7 @@ fn a_finding_has_the_line_of_its_field() {
 
 #[track_caller]
 fn assert_too_expensive(found: &[PolicyFinding]) {
-    assert_eq!(found[0].verdict, Verdict::Failed, "{}", found[0]);
+    assert_eq!(found[0].verdict, Verdict::FailedClosed, "{}", found[0]);
     assert!(found[0].message.ends_with("exceeds the cost limit of Serin for this object"), "{}", found[0]);
 }
 
@@ -371,7 +371,7 @@ fn what_serin_lacks_or_does_not_know_follows_the_failure_policy() {
         &long,
     ] {
         let found = verdicts(&with_validation(expression), &created(&agent("1.0.0", &Value::Null)));
-        assert_eq!(found, [Verdict::Failed], "{expression}");
+        assert_eq!(found, [Verdict::FailedClosed], "{expression}");
         let ignoring = json!({"validations": [{"expression": expression}], "failurePolicy": "Ignore"});
         let found = verdicts(&policies(&ignoring, &json!({}), &[]), &created(&agent("1.0.0", &Value::Null)));
         assert_eq!(found, [Verdict::NotEvaluated], "{expression}");
@@ -384,7 +384,7 @@ fn the_state_of_a_live_object_is_not_known_from_its_manifest() {
     let request = Request { old: Some(&old), ..created(&new) };
     assert_eq!(verdicts(&with_validation("has(oldObject.metadata.resourceVersion)"), &request), []);
     for expression in ["oldObject.status.phase == 'Running'", "object.metadata.generation > 1"] {
-        assert_eq!(verdicts(&with_validation(expression), &request), [Verdict::Failed], "{expression}");
+        assert_eq!(verdicts(&with_validation(expression), &request), [Verdict::FailedClosed], "{expression}");
     }
 }
 
@@ -395,7 +395,7 @@ fn a_condition_that_may_be_false_outweighs_the_error_of_another() {
         {"name": "b", "expression": "request.userInfo.username == 'admin'"},
     ]);
     let policies = policies(&json!({"matchConditions": conditions}), &json!({}), &[]);
-    assert_eq!(verdicts(&policies, &created(&agent("2.0.0", &Value::Null))), [Verdict::Failed]);
+    assert_eq!(verdicts(&policies, &created(&agent("2.0.0", &Value::Null))), [Verdict::FailedClosed]);
 }
 
 #[test]
@@ -404,11 +404,11 @@ fn a_rule_that_may_be_for_a_kind_is_reported() {
         json!({"apiVersion": "example.com/v1", "kind": "Mouse", "metadata": {"name": "m", "namespace": "prod"}});
     let mouse = Object::from_value(mouse).unwrap();
     for (resource, version, match_policy, expression, expected) in [
-        ("mice", "v1", "Equivalent", "false", Some(Verdict::Failed)),
+        ("mice", "v1", "Equivalent", "false", Some(Verdict::FailedClosed)),
         ("mice", "v1", "Equivalent", "true", None),
         ("agentruntimes", "v1", "Equivalent", "false", None),
         ("*/status", "v1", "Equivalent", "false", None),
-        ("*", "v2", "Equivalent", "true", Some(Verdict::Failed)),
+        ("*", "v2", "Equivalent", "true", Some(Verdict::FailedClosed)),
         ("*", "v2", "Exact", "false", None),
     ] {
         let rule = json!({"apiGroups": ["*"], "apiVersions": [version], "operations": ["*"], "resources": [resource]});

@@ -138,9 +138,10 @@ pub(crate) fn why_held(agent: &AgentContext<'_>, candidate: &AgentVersion) -> Op
         return None;
     }
     let is_release = |other: &Release| release.is_tried_by(other, &stable);
+    let title = |shown: &Release| shown.title(release.new_names(&stable));
     let held_for = |what: String, why: String, until| {
         Some(WaitReason::EarlierStage {
-            message: format!("{} not started: {why}", release.title(release.new_names(&stable))),
+            message: format!("{} not started: {why}", title(&release)),
             what,
             until,
             has_rejected: false,
@@ -173,10 +174,7 @@ pub(crate) fn why_held(agent: &AgentContext<'_>, candidate: &AgentVersion) -> Op
         }
         _ if ran.is_some() => format!("{other} has replaced it before it ran there for {soak}"),
         _ if past.is_some() => {
-            let message = format!(
-                "{} not started: {waiting}; it was rolled back there",
-                release.title(release.new_names(&stable))
-            );
+            let message = format!("{} not started: {waiting}; it was rolled back there", title(&release));
             return Some(WaitReason::EarlierStage {
                 message,
                 what: promotion,
@@ -189,9 +187,9 @@ pub(crate) fn why_held(agent: &AgentContext<'_>, candidate: &AgentVersion) -> Op
         }
         Some(run) if rule.compare.is_none() && release.new_names(&stable).next().is_some() => format!(
             "{waiting}; it runs {}; if these values differ between environments, list only the others in `after.compare`",
-            run.release.title(release.new_names(&stable))
+            title(&run.release)
         ),
-        Some(run) => format!("{waiting}; it runs {}", run.release.title(release.new_names(&stable))),
+        Some(run) => format!("{waiting}; it runs {}", title(&run.release)),
         None => format!("{waiting}; it has not had all of its pods yet, or has no steps"),
     };
     held(why, Some(again_at))

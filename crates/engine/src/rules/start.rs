@@ -171,8 +171,8 @@ fn why_not_started(
     if let Some(held) = after::why_held(agent, candidate) {
         return Some(held);
     }
-    // 11. Steps that begin without traffic can keep users from the candidate. In an outage, they
-    //     are better off with it.
+    // 11. If callers can bypass the readiness gate, an untested candidate would get requests. That
+    //     is acceptable if the steps begin with traffic anyway, or if stable is down.
     let begins_with_traffic = matches!(agent.steps().first(), Some(Step::SetWeight(weight)) if *weight > Weight::ZERO);
     if let Some(why) = &agent.world.telling.neighbours.gate_bypass
         && !begins_with_traffic

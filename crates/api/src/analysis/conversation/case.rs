@@ -78,7 +78,8 @@ impl TestCase {
         misplaced.or_else(|| (!is_checked).then(|| self.unchecked.clone()))
     }
 
-    /// A real or a simulated user orders actions, so only its author can allow a repeat.
+    /// Whether the case may run more than once. A recorded or simulated user may request an action,
+    /// so such a case needs `confirm: true`.
     pub fn may_repeat(&self) -> bool {
         self.confirm.unwrap_or(!self.is_recorded && self.simulated_turns.is_none())
     }

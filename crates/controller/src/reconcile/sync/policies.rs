@@ -26,7 +26,7 @@ impl PolicyReview {
             Err(problem) => return Self { denial: Some(format!("invalid policy: {problem}")), notes: Vec::new() },
         };
         let (denials, notes): (Vec<_>, Vec<_>) =
-            findings.iter().partition(|finding| matches!(finding.verdict, Verdict::Denied | Verdict::Failed));
+            findings.iter().partition(|finding| matches!(finding.verdict, Verdict::Denied | Verdict::FailedClosed));
         let text = |finding: &PolicyFinding| match finding.field.as_str() {
             "" => finding.to_string(),
             field => format!("{field}: {finding}"),

@@ -33,7 +33,7 @@ use serin_base::object::{Kind, Object, ObjectKey};
 use serin_workload::{AgentSide, WorkloadSettings, owned_by, render_track_service, service_port};
 
 /// The domains in the controller names of Envoy Gateway, Contour and kgateway.
-const TIMING_OUT: [&str; 3] = ["gateway.envoyproxy.io", "projectcontour.io", "kgateway.dev"];
+const CONTROLLERS_WITH_TIMEOUT: [&str; 3] = ["gateway.envoyproxy.io", "projectcontour.io", "kgateway.dev"];
 
 /// In Gateway API, this value disables a timeout.
 const NO_TIMEOUT: &str = "0s";
@@ -314,6 +314,7 @@ fn own_route(agent: &AgentContext<'_>, live: Option<&Arc<Object>>) -> Option<Obj
 /// have no such default, or refuse a route with `timeouts`.
 fn has_default_timeout(route: &Object) -> bool {
     let controllers = Vec::from_iter(route.texts("/status/parents/*/controllerName"));
-    let has_default = |name: &&str| name.split('/').next().is_some_and(|domain| TIMING_OUT.contains(&domain));
+    let has_default =
+        |name: &&str| name.split('/').next().is_some_and(|domain| CONTROLLERS_WITH_TIMEOUT.contains(&domain));
     !controllers.is_empty() && controllers.iter().all(has_default)
 }
