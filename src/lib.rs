@@ -44,8 +44,7 @@
 //!    `controller/reconcile/decisions`. That repeats the search of step 2 on the current tip
 //!    (`revert/blame/identify.rs`), and pushes the revert of the whole commit. If anything else can
 //!    be the cause (`revert/blame/explain.rs`), or one of its edits is in doubt
-//!    (`revert/blame/attribute.rs`), a person gets a pull request or a `git revert` command
-//!    instead.
+//!    (`revert/blame/attribute.rs`), a person gets a pull request, or runs `serin rollback`.
 //! 8. With that commit, `assess` finds the version `Reverted`: no decision is due, and the agent is
 //!    `Progressing`. The tool deploys the revert, `assess` finds the Deployment `Stable`, and the
 //!    agent is `Healthy` (`engine/status/conditions.rs`, `report/health.rs`). The rejection stays.
@@ -76,6 +75,7 @@
 //! | partial release, correction | a version of which the other tool has applied only a part; a commit that waits behind the release that it changes again |
 //! | gate | the readiness gate that keeps a candidate pod out of all Services. The analyses that `serin init` writes are the *quality gate* |
 //! | stable, candidate | the two versions of an agent: the one in the live `spec`, and the one on trial, from `spec.rollout.candidate` or from an edit in git |
+//! | release | one deployed version, with its commits, its outcome and the profile of its responses |
 //! | takeover | the candidate replaces a stable version that cannot serve, and skips the timed pauses (`engine/input/serving.rs`) |
 //! | step, phase | a step is an entry of `spec.rollout.steps`; a phase says where a rollout stands, such as `Promoting` |
 //! | kept | a failed candidate that is not rolled back, because stable is broken. It *stands in* if it serves |
@@ -150,10 +150,11 @@
 //! | Where are the answers of failed tests, and why not in git? | `report/transcripts.rs`, then `controller/reconcile/news` |
 //! | Which installation may change or prune an object? | `manifest/apply/installation.rs` |
 //! | Why does a release have its verdict? | `engine/status/verdict/mod.rs` |
-//! | How does a pipeline learn the verdict on its commit? | `cli/wait`, and `controller/reconcile/status/tools.rs` for files outside of `revertPaths` |
+//! | How does a pipeline learn the verdict on its commit? | `report/commit_lookup.rs` and `cli/wait`, and `controller/reconcile/status/tools.rs` for files outside of `revertPaths` |
 //! | What differs between canaries and the mode in place? | `api/workload/mode.rs` and `mode_words.rs`, then `engine/rules/in_place.rs` and `engine/status/mode.rs` |
 //! | How does Serin read what an earlier release has stored? | `engine/stored` |
-//! | Which commits does Serin remember for a followed Deployment? | `engine/state/followed.rs` |
+//! | Which releases and commits does Serin remember, and which one does a rollback restore? | `engine/state/releases.rs` and `engine/releases.rs`, then `report/releases.rs` |
+//! | What do merges and pulls mean for the history of `revertPaths`? | `git/change_search.rs`, then `revert/blame/merges.rs` |
 //! | How does stable keep its content, and how is that reverted? | `api/version/content.rs` and `controller/reconcile/sync/copies.rs`; `manifest/decision/content.rs` |
 //! | Where does Serin continue after a crash? | `engine/state` |
 //! | How does a decision become a commit, and where is it pushed? | `manifest/decision`, then `controller/reconcile/decisions` |

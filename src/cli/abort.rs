@@ -12,6 +12,7 @@ use crate::cli::common::switched_agent::SwitchedAgent;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::{print_note, print_result};
 use serin_api::names::ABORT_ANNOTATION;
+use serin_api::workload::revert_paths;
 use serin_api::workload::{RolloutMode, VersionSource};
 use serin_controller::settings::{Environment, GivenSettings};
 use serin_engine::PhaseName;
@@ -172,6 +173,9 @@ fn reject(agent: &AgentInGit) -> Result<ManualEdit, Failure> {
 
 /// How to undo a promotion, which may still be in progress.
 fn undo_hint(agent: &AgentInGit) -> String {
+    if !revert_paths(&agent.manifest).is_empty() {
+        return format!("to return to the previous release, run `serin rollback {}`", agent.key);
+    }
     if agent.rolls_out_edits() {
         return "to return to the version from before, revert the commit that has changed it".to_owned();
     }

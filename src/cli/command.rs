@@ -4,8 +4,8 @@ use clap::{CommandFactory as _, Parser, Subcommand};
 
 use super::exit::{self, ExitStatus, Failure};
 use super::{
-    abort, check, commit, completion, crds, demo, diff, doctor, eval, init, leave, pack, preview, promote, resume,
-    retry, run, status, test, ui, wait,
+    abort, check, commit, completion, crds, demo, diff, doctor, eval, history, init, leave, pack, preview, promote,
+    resume, retry, rollback, run, status, test, ui, wait,
 };
 use crate::cli::suspend;
 use serin_controller::settings::{Environment, GivenSettings, load_log_settings, setting_flags};
@@ -58,6 +58,9 @@ pub(crate) enum Command {
     /// List agents, or show one agent with its steps, pods and decisions
     #[command(before_help = status::EXAMPLES)]
     Status(status::StatusArgs),
+    /// List an agent's releases, with their commits, outcomes and figures
+    #[command(before_help = history::EXAMPLES, after_help = history::HELP)]
+    History(history::HistoryArgs),
     /// Serve a read-only web page of agents and rollouts on localhost
     #[command(before_help = ui::EXAMPLES)]
     Ui(ui::UiArgs),
@@ -73,6 +76,9 @@ pub(crate) enum Command {
     /// Retry the last candidate that was rolled back
     #[command(before_help = retry::EXAMPLES, after_help = commit::HELP)]
     Retry(retry::RetryArgs),
+    /// Restore an app's files to those of an earlier release, in one commit
+    #[command(before_help = rollback::EXAMPLES, after_help = rollback::HELP)]
+    Rollback(rollback::RollbackArgs),
     /// Suspend reconciliation of an agent, so that Serin does not undo kubectl changes
     #[command(before_help = suspend::EXAMPLES)]
     Suspend(suspend::SuspendArgs),
@@ -136,12 +142,14 @@ impl Command {
             Self::Doctor(args) => doctor::run(&args, given, environment),
             Self::Diff(args) => diff::run(args, given, environment),
             Self::Status(args) => status::run(&args, &given, environment),
+            Self::History(args) => args.run(&given, environment),
             Self::Ui(args) => ui::run(&args, &given, environment),
             Self::Wait(args) => wait::run(&args, &given, environment),
             Self::Resume(args) => resume::run(&args, &given, environment),
             Self::Promote(args) => args.run(&given, environment),
             Self::Abort(args) => args.run(&given, environment),
             Self::Retry(args) => args.run(&given, environment),
+            Self::Rollback(args) => args.run(&given, environment),
             Self::Suspend(args) => suspend::suspend(&args, &given, environment),
             Self::Unsuspend(args) => suspend::unsuspend(&args, &given, environment),
             Self::Pack(args) => pack::run(&args, &given, environment),

@@ -8,6 +8,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use uuid::Uuid;
 
+use crate::cli::common::connect::connection;
 use crate::cli::common::connect::{CommandMirror, repository_failure};
 use crate::cli::common::daemons::SerinStates;
 use crate::cli::common::runtime::multi_thread_runtime;
@@ -46,6 +47,9 @@ const REFERENCES: [Kind; 4] = [Kind::PROMPT_PACK, Kind::CONFIG_MAP, Kind::PROVID
 
 /// When a fetch takes longer, the page says that it may be old.
 const SLOW_FETCH: Duration = Duration::from_secs(30);
+
+/// A page says that its data may be old if the API server takes longer.
+const SLOW_REQUEST: Duration = Duration::from_secs(10);
 
 /// Flags of `serin ui`.
 #[derive(Clone, Debug, clap::Args)]
@@ -105,7 +109,7 @@ async fn serve(args: &UiArgs, given: &GivenSettings, environment: &Environment) 
         usage(message).hint("choose another port with --port")
     })?;
     let report = SharedReport::default();
-    let mut place = given.text("kubernetes.context").unwrap_or("current context").to_owned();
+    let mut place = connection(given, environment).context().unwrap_or_else(|| "this cluster".to_owned());
     let (mut cluster, mut branches, mut _mirror) = (None, Vec::new(), None);
     if !args.from_git {
         let selection = Selection::parse(None, args.namespace.as_deref())?;
@@ -143,7 +147,9 @@ fn set_sources(report: &SharedReport, serin: &SerinStates, selection: &Selection
 async fn poll_serin(server: ApiServer, selection: Selection, report: SharedReport) {
     loop {
         tokio::time::sleep(FETCH_INTERVAL).await;
-        set_sources(&report, &SerinStates::read(&server, &selection).await, &selection);
+        let read = tokio::time::timeout(SLOW_REQUEST, SerinStates::read(&server, &selection)).await;
+        report.lock().is_unanswered = read.is_err();
+        read.iter().for_each(|serin| set_sources(&report, serin, &selection));
     }
 }
 

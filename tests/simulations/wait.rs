@@ -1,5 +1,6 @@
 //! Both forms of `serin wait` at one moment of a simulation.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -7,10 +8,11 @@ use futures::executor::block_on;
 use futures::stream::BoxStream;
 
 use serin::cli::exit::{ExitStatus, Failure};
-use serin::cli::wait::awaited::{AwaitedCommits, GitLog};
-use serin::cli::wait::other_files::FileReach;
-use serin::cli::wait::source::{AwaitedSource, RecordPlace};
-use serin::cli::wait::tool_sync::{ArrivalReader, CommitArrival};
+use serin::cli::wait::awaited::{AwaitedCommits, RecordPlace};
+use serin::cli::wait::git_log::GitLog;
+use serin::cli::wait::live_release::tool_progress;
+use serin::cli::wait::named_commit::lookups;
+use serin::cli::wait::source::{AwaitedSource, ClaimedPaths};
 use serin_api::workload::followed_deployment;
 use serin_base::ids::{AgentKey, BranchName, CommitSha, TreePath};
 use serin_base::object::Kind;
@@ -19,34 +21,60 @@ use serin_base::object::ObjectKey;
 use serin_cluster::simulated::SimulatedCluster;
 use serin_cluster::{ClusterError, ClusterReader};
 use serin_controller::reconcile::follow::live::release_id;
+use serin_controller::reconcile::follow::synced::SyncReader;
 use serin_controller::simulation::Simulation;
 use serin_controller::status_reader::read_file;
 use serin_git::simulated::SimulatedRepository;
 use serin_git::{Repository as _, Revision};
+use serin_report::commit_lookup::{ChangedFiles, Descendants};
 use serin_report::release_result::{AwaitedRelease, ReleaseWait};
 use serin_report::status_branch::source_path;
 use serin_report::wait::ChangeResult;
 
-struct SimulatedLog<'a> {
-    repository: &'a SimulatedRepository,
-    status_branch: &'a BranchName,
+struct SimulatedLog<'a>(&'a SimulatedRepository);
+
+impl SimulatedLog<'_> {
+    fn ancestors(&self, commit: &CommitSha) -> Vec<CommitSha> {
+        self.0.ancestors(commit).into_iter().map(|logged| logged.sha).collect()
+    }
 }
 
 impl GitLog for SimulatedLog<'_> {
-    fn fetched_tip(&self, branch: &BranchName) -> Result<CommitSha, Failure> {
-        Ok(self.repository.tip(branch).unwrap())
+    fn fetched_tip(&self, branch: &BranchName) -> Option<CommitSha> {
+        self.0.tip(branch)
     }
 
-    fn commits(&self, since: Option<&CommitSha>, _: &CommitSha, path: &str) -> Result<Vec<CommitSha>, Failure> {
-        let log = self.repository.log(self.status_branch).into_iter().take_while(|commit| Some(&commit.sha) != since);
-        let changes = |parent: &CommitSha, commit: &CommitSha| {
-            path.is_empty() || self.repository.edits_between(parent, commit).contains_key(&TreePath::new(path))
-        };
-        Ok(log.filter(|it| it.parent.as_ref().is_none_or(|parent| changes(parent, &it.sha))).map(|it| it.sha).collect())
+    /// As in the fresh clone of a pipeline.
+    fn earlier_tips(&self, _: &BranchName) -> Vec<CommitSha> {
+        Vec::new()
+    }
+
+    fn commits(&self, since: Option<&CommitSha>, tip: &CommitSha, limit: usize) -> Result<Vec<CommitSha>, Failure> {
+        let earlier = BTreeSet::from_iter(since.into_iter().flat_map(|since| self.ancestors(since)));
+        Ok(self.ancestors(tip).into_iter().filter(|commit| !earlier.contains(commit)).take(limit).collect())
+    }
+
+    fn descendants(&self, commit: &CommitSha, tips: &[CommitSha]) -> Result<Descendants, Failure> {
+        let mut later = vec![commit.clone()];
+        for logged in tips.iter().flat_map(|tip| self.0.ancestors(tip).into_iter().rev()) {
+            if !later.contains(&logged.sha) && logged.parents().any(|parent| later.contains(parent)) {
+                later.push(logged.sha);
+            }
+        }
+        Ok(Descendants::new(commit, later.into_iter().skip(1).rev().collect()))
+    }
+
+    fn parents(&self, commit: &CommitSha) -> Vec<CommitSha> {
+        self.0.ancestors(commit)[0].parents().cloned().collect()
+    }
+
+    fn merge_base(&self, one: &CommitSha, other: &CommitSha) -> Option<CommitSha> {
+        let of_other = self.ancestors(other);
+        self.ancestors(one).into_iter().find(|commit| of_other.contains(commit))
     }
 
     fn changed_files(&self, since: &CommitSha, commit: &CommitSha) -> Result<Vec<TreePath>, Failure> {
-        Ok(self.repository.edits_between(since, commit).into_keys().collect())
+        Ok(self.0.edits_between(since, commit).into_keys().collect())
     }
 }
 
@@ -78,22 +106,21 @@ impl ClusterReader for LiveObjects<'_> {
     }
 }
 
-/// The commits after `base`, in a clone that has fetched everything.
-fn awaited(simulation: &Simulation, base: Option<&CommitSha>, commit: &CommitSha) -> AwaitedCommits {
+/// A clone that has fetched everything.
+fn clone_of(simulation: &Simulation) -> Arc<SimulatedRepository> {
     let clone = simulation.repository.following(Revision::Branch(simulation.branch.clone()));
     block_on(clone.fetch()).unwrap();
     let source = simulation.controller.sources.iter().next().unwrap();
-    block_on(clone.fetch_branch(&source.options.status.as_ref().unwrap().0)).unwrap();
-    let parent = || clone.log(&simulation.branch).into_iter().find(|logged| logged.sha == *commit)?.parent;
-    AwaitedCommits { base: base.cloned().or_else(parent), commit: commit.clone(), repository: Arc::new(clone) }
+    if let Some((status_branch, _)) = &source.options.status {
+        block_on(clone.fetch_branch(status_branch)).unwrap();
+    }
+    Arc::new(clone)
 }
 
 pub(crate) struct GitWait {
     /// `None`: it goes on.
     pub status: Option<ExitStatus>,
     pub output: String,
-    /// Whether it says that the commit may change the agent later.
-    pub is_unknown: bool,
 }
 
 /// `serin wait AGENT --commit COMMIT --since BASE`.
@@ -103,58 +130,56 @@ pub(crate) fn wait_in_git(
     base: Option<&CommitSha>,
     commit: &CommitSha,
 ) -> GitWait {
-    let awaited = awaited(simulation, base, commit);
+    let clone = clone_of(simulation);
     let options = &simulation.controller.sources.iter().next().unwrap().options;
     let status_branch = &options.status.as_ref().unwrap().0;
-    let log = SimulatedLog { repository: &simulation.repository, status_branch };
+    let log = SimulatedLog(&simulation.repository);
     let place =
         RecordPlace { status_branch: status_branch.clone(), file: source_path(&options.name), suffix: String::new() };
     block_on(async {
         let record = match simulation.repository.tip(status_branch) {
-            Some(tip) => read_file(&*awaited.repository, &tip, &place.file).await.unwrap(),
+            Some(tip) => read_file(&*clone, &tip, &place.file).await.unwrap(),
             None => None,
         };
-        let Some(record) = record else { return GitWait { status: None, output: String::new(), is_unknown: false } };
-        let mut source = AwaitedSource::new(place, &record, &awaited).await.unwrap();
-        source.add_followed(&log, &[]).await.unwrap();
+        let Some(record) = record else { return GitWait { status: None, output: String::new() } };
+        let awaited = AwaitedCommits::find(&log, clone, place, base.cloned(), commit.clone()).await.unwrap();
+        let mut claimed = ClaimedPaths::default();
+        let mut source = AwaitedSource::new(awaited, &record, &mut claimed).await.unwrap();
         source.select(None, Some(agent)).await.unwrap();
+        source.add_followed(&log, &claimed).await.unwrap();
         let results = source.results(&log).await.unwrap();
-        let is_unknown = source.unknown_agents().next().is_some();
         let outcome = serin::cli::wait::outcome(&results, &[source], false);
         let lines =
-            results.iter().map(|(_, result)| serin::cli::wait::text_of(result)).chain(outcome.map(|(_, words)| words));
-        GitWait { status: outcome.map(|(status, _)| status), output: Vec::from_iter(lines).join("\n"), is_unknown }
+            results.iter().map(|(_, result)| result.text()).chain(outcome.iter().map(|(_, words)| words.as_str()));
+        GitWait { output: Vec::from_iter(lines).join("\n"), status: outcome.map(|(status, _)| status) }
     })
 }
 
-/// `serin wait AGENT --in-cluster --commit COMMIT`, if `change` is the last one of `revertPaths`
-/// up to that commit. `None`: the command notes that it does not know the commit's result.
-pub(crate) fn wait_in_cluster(
-    simulation: &Simulation,
-    agent: &AgentKey,
-    change: &CommitSha,
-    commit: &CommitSha,
-) -> Option<ChangeResult> {
+/// `serin wait AGENT --in-cluster --commit COMMIT`.
+pub(crate) fn wait_in_cluster(simulation: &Simulation, agent: &AgentKey, commit: &CommitSha) -> ChangeResult {
     let cluster = LiveObjects(&simulation.cluster);
     let live = simulation.cluster.live(&ObjectKey::agent(agent)).unwrap();
-    let release = block_on(release_id(&cluster, &followed_deployment(&live).unwrap())).unwrap();
-    let result_of = |awaited| ReleaseWait::new(awaited).result(release.as_ref(), Some(&live));
-    let earlier = result_of(AwaitedRelease::Commit(change.to_string()));
-    if change == commit {
-        return Some(earlier);
-    }
-    let awaited = awaited(simulation, Some(change), commit);
-    let reader = ArrivalReader {
-        cluster: &cluster,
-        awaited: &awaited,
-        branch: Some(&simulation.branch),
-        reach: FileReach::Possible,
-        was_behind: false,
-    };
-    match block_on(reader.read(&live, &earlier)) {
-        CommitArrival::Listed(commit) => Some(result_of(AwaitedRelease::Commit(commit.to_string()))),
-        CommitArrival::Live => Some(result_of(AwaitedRelease::Live(release.clone().unwrap()))),
-        CommitArrival::Behind(result) => Some(result),
-        CommitArrival::Unknown => None,
-    }
+    let workload = followed_deployment(&live).unwrap();
+    let clone = clone_of(simulation);
+    let log = SimulatedLog(&simulation.repository);
+    let root = &simulation.controller.sources.iter().next().unwrap().options.root;
+    block_on(async {
+        let mut lookups = lookups(&log, &*clone, &live, commit, std::slice::from_ref(root)).await.unwrap();
+        for lookup in &mut lookups {
+            lookup.later = log.descendants(&lookup.commit, log.fetched_tip(&simulation.branch).as_slice()).unwrap();
+            if lookup.files != ChangedFiles::RevertPaths {
+                let reader = SyncReader {
+                    cluster: &cluster,
+                    repository: &*clone,
+                    reference: &lookup.commit,
+                    branch: None,
+                    namespaces: &[],
+                };
+                let progress = tool_progress(&reader, &workload, &lookup.later).await;
+                lookup.note_tool(progress);
+            }
+        }
+        let release = release_id(&cluster, &workload).await.unwrap();
+        ReleaseWait::new(AwaitedRelease::Commit(lookups)).result(release.as_ref(), Some(&live))
+    })
 }

@@ -135,6 +135,21 @@ pub fn names_data_store(name: &str) -> bool {
     STARTS.split(' ').any(|start| name.starts_with(start))
 }
 
+/// The words of a name such as `validationErrors` or `API_KEYS`, in lower case and singular.
+pub fn words_of(name: &str) -> Vec<String> {
+    let mut spaced = String::new();
+    let mut follows_lowercase = false;
+    for letter in name.chars() {
+        if follows_lowercase && letter.is_uppercase() {
+            spaced.push(' ');
+        }
+        follows_lowercase = letter.is_lowercase();
+        spaced.push(letter.to_ascii_lowercase());
+    }
+    let words = spaced.split(|letter: char| !letter.is_ascii_alphabetic());
+    words.map(|word| word.strip_suffix('s').unwrap_or(word).to_owned()).collect()
+}
+
 /// Whether the name of a key, a file or an object says that it holds a prompt.
 pub fn names_prompt(name: &str) -> bool {
     ["prompt", "instruction", "system_message"].iter().any(|word| name.to_lowercase().contains(word))

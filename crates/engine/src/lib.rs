@@ -24,6 +24,7 @@
 //! | `input` | what was observed: the agent, its manifest in git, and the live objects |
 //! | [`routing`] | the routers: Istio and Gateway API |
 //! | `rules` | the next state, and the pods and the traffic of each version |
+//! | `releases` | the list of releases, from what the rules have decided |
 //! | `writes` | the objects that have to change for that |
 //! | `status` | what people see |
 //!
@@ -42,6 +43,7 @@ pub mod facts;
 pub mod input;
 pub mod plan;
 pub mod routing;
+mod releases;
 pub mod rules;
 pub mod state;
 pub mod status;

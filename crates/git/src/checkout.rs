@@ -13,6 +13,7 @@ use git2::{ObjectType, Oid};
 use imbl::OrdMap;
 use parking_lot::{Mutex, MutexGuard};
 
+use super::change_search::SearchEnd;
 use super::earlier_versions::earlier_versions;
 use super::last_change::ChangeLog;
 use super::listing::LastListing;
@@ -312,9 +313,14 @@ impl Repository for Checkout {
         found.map(|(versions, _)| versions)
     }
 
-    async fn last_change(&self, commit: &CommitSha, path: &TreePath) -> Result<Option<LastChange>, RepositoryError> {
+    async fn last_change_in(
+        &self,
+        commit: &CommitSha,
+        paths: &[TreePath],
+        end: SearchEnd,
+    ) -> Result<Option<LastChange>, RepositoryError> {
         let Some(git) = self.lock_git() else { return Ok(None) };
-        self.change_log.last_change(&git, commit, path, None).map_err(|failure| self.read_error(failure))
+        self.change_log.last_change(&git, commit, paths, &end).map_err(|failure| self.read_error(failure))
     }
 
     async fn trailer(

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use git2::{Commit, ErrorCode, ObjectType, Repository};
+use git2::{Commit, ErrorCode, ObjectType, Oid, Repository, Tree};
 
 use super::objects::{ReadFailure, entry_at, find_commit, is_too_large, read_commit, read_tree, sha};
 use super::{FileVersion, FileVersions};
@@ -11,8 +11,8 @@ use serin_base::ids::{BlobId, CommitSha, TreePath};
 /// How many paths are searched, in all commits together. A million searches take about ten seconds.
 const MAX_SEARCHES: usize = if cfg!(test) { 100 } else { 1_000_000 };
 
-/// The versions that each file had since it was last created, newest first. Follows the first
-/// parent of each merge, as the branch did. A path is missing in the result if it was a directory,
+/// The versions that each file had since it was last created, newest first. At a merge, it follows
+/// the parent that these versions come from. A path is missing in the result if it was a directory,
 /// or if its history is too long.
 ///
 /// Also returns whether the history is complete. In a shallow repository, it may end too early;
@@ -63,7 +63,7 @@ fn search<'r>(
                 open.insert(path, versions);
             }
         }
-        let Some(parent) = commit.parent_ids().next() else {
+        let Some(parent) = parent_with_files(repo, &commit, open.keys().copied())? else {
             if repo.is_shallow() {
                 return Ok(false);
             }
@@ -75,9 +75,29 @@ fn search<'r>(
     Ok(true)
 }
 
+/// The parent that shares the most `paths` with a `commit`, and of those the newest.
+fn parent_with_files<'p>(
+    repo: &Repository,
+    commit: &Commit<'_>,
+    paths: impl Iterator<Item = &'p TreePath> + Clone,
+) -> Result<Option<Oid>, git2::Error> {
+    if commit.parent_count() < 2 {
+        return Ok(commit.parent_ids().next());
+    }
+    let id_at = |tree: &Tree<'_>, path: &TreePath| Some(entry_at(repo, tree, path.as_str()).ok()??.id());
+    let own = read_tree(repo, commit.tree_id())?;
+    let mut ranked = Vec::new();
+    for id in commit.parent_ids().rev() {
+        let parent = read_commit(repo, id)?;
+        let tree = read_tree(repo, parent.tree_id())?;
+        let shared = paths.clone().filter(|path| id_at(&tree, path) == id_at(&own, path)).count();
+        ranked.push(((shared, parent.time().seconds()), id));
+    }
+    Ok(ranked.into_iter().max_by_key(|(rank, _)| *rank).map(|(_, id)| id))
+}
+
 #[cfg(test)]
 mod tests {
-    use git2::Oid;
 
     use super::*;
 

@@ -14,6 +14,7 @@ pub mod host;
 
 mod access;
 mod address;
+mod change_search;
 pub mod checkout;
 mod command;
 mod commit;
@@ -42,6 +43,7 @@ pub mod working_tree;
 pub use access::{Access, Proxy, Secret, SecretLocation, TokenScheme};
 pub use address::RepoAddress;
 pub use address::{Protocol, is_same_repository};
+pub use change_search::SearchEnd;
 pub use command::NetworkLimits;
 pub use command::{ChildFailure, run as run_limited};
 pub use commit::trailer_of;
@@ -53,6 +55,7 @@ pub use proposal::{Proposal, ProposedCommit};
 pub use revision::{Revision, Snapshot};
 
 use std::collections::BTreeMap;
+use std::slice::from_ref;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -126,6 +129,19 @@ pub struct LastChange {
     pub commit: CommitSha,
     /// Its parent. `None`: the first commit has no parent.
     pub parent: Option<CommitSha>,
+    /// The other parents of a merge. The files differ from each of them.
+    pub merged: Vec<CommitSha>,
+}
+
+impl LastChange {
+    pub fn new(commit: CommitSha, parents: impl IntoIterator<Item = CommitSha>) -> Self {
+        let mut parents = parents.into_iter();
+        Self { commit, parent: parents.next(), merged: parents.collect() }
+    }
+
+    pub fn parents(&self) -> impl Iterator<Item = &CommitSha> {
+        self.parent.iter().chain(&self.merged)
+    }
 }
 
 /// The versions of files, newest first.
@@ -202,19 +218,38 @@ pub trait Repository: Send + Sync + 'static {
     /// complete.
     async fn earlier_versions(&self, commit: &CommitSha, paths: &[TreePath]) -> Result<FileVersions, RepositoryError>;
 
-    /// The last commit up to `commit` that has changed the file or the directory at `path`. A merge
-    /// counts as a change of the branch. `None`: it is too long ago.
-    async fn last_change(&self, commit: &CommitSha, path: &TreePath) -> Result<Option<LastChange>, RepositoryError>;
+    /// The last commit up to `commit` that has changed one of the files or directories at `paths`.
+    /// A merge counts only if they differ from all of its parents. `None`: it is before the `end`,
+    /// or a shallow repository lacks it.
+    async fn last_change_in(
+        &self,
+        commit: &CommitSha,
+        paths: &[TreePath],
+        end: SearchEnd,
+    ) -> Result<Option<LastChange>, RepositoryError>;
 
-    /// Like [`Self::last_change`], but searches any number of commits until it reaches `since`, an
-    /// ancestor of `commit`. It may also return an older change.
+    /// The last change of one path among the recent commits.
+    async fn last_change(&self, commit: &CommitSha, path: &TreePath) -> Result<Option<LastChange>, RepositoryError> {
+        self.last_change_in(commit, from_ref(path), SearchEnd::Recent).await
+    }
+
+    /// The last change of one path after `since`, or an older one. For a merge, its `parent`
+    /// contains `since` if one does.
     async fn last_change_since(
         &self,
         commit: &CommitSha,
         path: &TreePath,
-        _since: &CommitSha,
+        since: &CommitSha,
     ) -> Result<Option<LastChange>, RepositoryError> {
-        self.last_change(commit, path).await
+        let mut found = self.last_change_in(commit, from_ref(path), SearchEnd::Since(since.clone())).await?;
+        if let Some(LastChange { parent: Some(parent), merged, .. }) = &mut found {
+            for other in merged {
+                if !self.contains(parent, since).await? && self.contains(other, since).await? {
+                    std::mem::swap(parent, other);
+                }
+            }
+        }
+        Ok(found)
     }
 
     /// Fetches the commits that a shallow repository lacks.
@@ -224,7 +259,7 @@ pub trait Repository: Send + Sync + 'static {
     }
 
     /// The files and directories that the commits after `since` have changed, up to `commit`.
-    /// `None`: there are too many, or the first parents of `commit` do not lead to `since`.
+    /// `None`: there are too many, or `commit` does not contain `since`.
     #[doc(hidden)]
     async fn paths_changed_since(&self, _commit: &CommitSha, _since: &CommitSha) -> Option<Vec<TreePath>> {
         None

@@ -8,6 +8,7 @@ pub mod confirmation;
 pub mod error;
 pub mod excerpt;
 pub mod pairwise;
+pub mod profile;
 pub mod records;
 pub mod request;
 pub mod response_changes;

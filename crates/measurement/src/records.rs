@@ -9,6 +9,7 @@ use serde_json::json;
 use crate::cases::{FailedCase, TestedCases, name_cases};
 use crate::confirmation::Confirmation;
 use crate::pairwise::PairwiseResult;
+use crate::profile::ComparedProfiles;
 use crate::response_changes::ResponseChanges;
 use crate::summary::{AnalysisPlace, MetricSummary};
 use crate::transcript::CaseTranscript;
@@ -98,6 +99,10 @@ impl TakenMeasurement {
             pairwise: self.pairwise.clone().map(PairwiseResult::without_answers),
             ..*self
         }
+    }
+
+    pub fn profiles(&self) -> Option<&ComparedProfiles> {
+        self.cases.as_ref()?.confirmation.as_ref()?.changes.as_ref()?.profiles.as_ref()
     }
 
     pub fn has_answers(&self) -> bool {

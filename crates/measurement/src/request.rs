@@ -15,7 +15,7 @@ use crate::summary::AnalysisPlace;
 use crate::transcript::CaseTranscript;
 use serin_api::analysis::MetricQuery;
 use serin_api::analysis::conversation::{ChatProtocol, Pricing};
-use serin_api::analysis::responses::RememberedResponses;
+use serin_api::analysis::responses::{RememberedResponses, ResponsePart};
 use serin_api::analysis::verdict::Samples;
 use serin_api::analysis::verdict::comparison::PairCounts;
 use serin_api::analysis::verdict::comparison::STABLE_SUFFIX;
@@ -122,6 +122,8 @@ pub struct ConversationRequest {
     pub stable_prompt: Option<String>,
     /// What a person has accepted. The assertions of a required case still apply.
     pub waived: WaivedTests,
+    /// The only parts of the responses whose loss counts, if the version takes a release back.
+    pub kept_parts: Option<BTreeSet<ResponsePart>>,
     /// In place, what the last good release has responded.
     pub remembered: Option<RememberedResponses>,
     /// For a version that runs alone, the IDs of the cases that the last good release has failed.

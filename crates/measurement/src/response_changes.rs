@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+use crate::profile::{ComparedProfiles, ResponseProfile};
 use serin_api::analysis::pairwise::findings::VersionSizes;
 use serin_api::analysis::responses::{PartKind, ResponsePart, ResponseTraits};
 
@@ -31,6 +32,9 @@ pub struct ResponseChanges {
     /// The number of items in all cases, for each list that has become shorter or longer.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) lists: Vec<PartSizes>,
+    /// `None`: a release before 0.8.0 has measured it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub profiles: Option<ComparedProfiles>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -86,7 +90,16 @@ impl ResponseChanges {
             tokens: mean(|traits| traits.tokens),
             parts,
             lists,
+            profiles: Some(ComparedProfiles {
+                candidate: ResponseProfile::of(&Vec::from_iter(cases.iter().map(|case| case.candidate))),
+                stable: Some(ResponseProfile::of(&Vec::from_iter(cases.iter().map(|case| case.stable)))),
+            }),
         })
+    }
+
+    /// The same for responses of stable that the state has remembered, without their lists.
+    pub fn without_stable_profile(self) -> Self {
+        Self { profiles: self.profiles.map(|profiles| ComparedProfiles { stable: None, ..profiles }), ..self }
     }
 
     pub fn rows(&self) -> Vec<ChangeRow> {

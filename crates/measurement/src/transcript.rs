@@ -100,7 +100,8 @@ impl From<&Answer> for TranscriptReply {
             tool_calls: calls(&exchange.tool_calls),
         };
         let turns = answer.exchanges.iter().map(turn).collect();
-        Self { text: answer.text.clone(), tool_calls: calls(&answer.tool_calls), turns }
+        let shown = if answer.tool_calls.is_empty() { &answer.noticed_calls } else { &answer.tool_calls };
+        Self { text: answer.text.clone(), tool_calls: calls(shown), turns }
     }
 }
 

@@ -69,13 +69,6 @@ impl LaterState<'_> {
         }
     }
 
-    pub fn first_promotion(&self) -> Option<&RolloutHistory> {
-        self.rollouts
-            .iter()
-            .map(|(history, _)| history)
-            .find(|history| history.outcome == Some(RolloutOutcome::Promoted))
-    }
-
     /// The verdict of a followed agent without a candidate. It also covers the agent's manifest.
     fn verdict_on_stable(&self) -> Option<&ReleaseVerdict> {
         let status = self.status.as_ref().filter(|_| self.manifest.is_some())?;

@@ -8,10 +8,12 @@
 //! | Question | File |
 //! |---|---|
 //! | What does a verdict mean for `serin wait`? | `wait`; `release_result` for `--in-cluster` |
+//! | Which release has a commit? | `commit_lookup` |
 //! | What has become of a change of Serin's own manifests? | `commit_result` |
 //! | How is a message divided into lines? | `statements` |
 //! | What does the first line of the web page say? | `outlook` |
-//! | Why was the last version rejected, and which command helps? | `rejection` |
+//! | Why was the last version rejected, and which command helps? | `rejection`, `advice` |
+//! | What has each release changed, and which one can a person go back to? | `releases` |
 //! | What does a rollout change? | `change` |
 //!
 //! [`status_branch`] turns these types into files.
@@ -19,9 +21,11 @@
 pub mod status_branch;
 
 pub mod abort_notes;
+pub mod advice;
 pub mod applied;
 pub mod change;
 mod cluster;
+pub mod commit_lookup;
 pub mod commit_result;
 pub mod release_result;
 mod health;
@@ -31,6 +35,7 @@ pub mod outlook;
 mod pods;
 pub mod preset;
 mod rejection;
+pub mod releases;
 mod shown;
 mod sources;
 mod start;

@@ -64,7 +64,7 @@ impl AgentStatus {
         let has_newer_problem = self.health() == AgentHealth::Invalid
             || verdict.is_some_and(|verdict| is_newer_than_rollback(verdict.cause));
         let has_newer_release =
-            self.deploy_record().is_some_and(|record| record.has_moved_on_from(&rejected.candidate.digest));
+            self.state.as_ref().is_some_and(|state| state.has_moved_on_from(&rejected.candidate.digest));
         (!has_newer_problem && !has_newer_release).then_some(rejected)
     }
 

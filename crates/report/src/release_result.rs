@@ -1,5 +1,6 @@
 //! Finds the verdict on one release of a followed Deployment, for `serin wait --in-cluster`.
 
+use super::commit_lookup::CommitLookup;
 use super::health::known;
 use super::status::AgentCondition;
 use super::wait::{ChangeResult, WaitContext};
@@ -14,11 +15,13 @@ use serin_engine::status::verdict::{ReleaseVerdict, VerdictCause, VerdictState};
 
 pub const UNOBSERVED: &str = "waiting for Serin to observe this release";
 
+pub const CHANGES_NO_PODS: &str = "is deployed, and changes no pods of an agent";
+
 pub enum AwaitedRelease {
     /// What the Deployment had at the start.
     Live(ReleaseId),
-    /// The release with this commit to `revertPaths`. The hash can be abbreviated.
-    Commit(String),
+    /// The release of the first of these commits that changes the agent.
+    Commit(Vec<CommitLookup>),
 }
 
 pub struct ReleaseWait {
@@ -34,8 +37,11 @@ impl ReleaseWait {
         Self { awaited, has_seen_rollout: false, failure: None }
     }
 
-    pub fn switch_to(&mut self, release: ReleaseId) {
-        self.awaited = AwaitedRelease::Live(release);
+    pub fn lookups(&mut self) -> &mut [CommitLookup] {
+        match &mut self.awaited {
+            AwaitedRelease::Live(_) => &mut [],
+            AwaitedRelease::Commit(lookups) => lookups,
+        }
     }
 
     /// Where the release stands, if the Deployment has the release `now`.
@@ -53,8 +59,11 @@ impl ReleaseWait {
             return ChangeResult::Pending("waiting for Serin to create the agent".to_owned());
         };
         let not_found = || format!("followed {} not found", referenced_kind(agent).kind);
+        let release = StatusDetails::read(agent).release;
         // The commit may be about to create the Deployment.
-        if now.is_none() && self.is_commit_unknown(agent) {
+        let is_listed =
+            |it: &CommitLookup| release.as_ref().is_some_and(|known| known.find(it.commit.as_str()).is_some());
+        if now.is_none() && !self.lookups().iter().all(is_listed) {
             return ChangeResult::Pending(format!("{}; waiting for your tool to create it", not_found()));
         }
         if has_unobserved_retry(agent) {
@@ -63,48 +72,12 @@ impl ReleaseWait {
         if let Some(result) = without_source(agent) {
             return result;
         }
-        let release = StatusDetails::read(agent).release;
-        let verdict = match (self.verdict_on_commit(agent, release.as_ref(), now), now) {
-            (Some(verdict), _) => verdict,
-            (None, Some(now)) => live_verdict(agent, release.as_ref(), now),
-            (None, None) => return ChangeResult::NotApplied(not_found()),
+        let Some(now) = now else { return ChangeResult::NotApplied(not_found()) };
+        let verdict = match (&mut self.awaited, &release) {
+            (AwaitedRelease::Commit(lookups), Some(release)) => verdict_on_commit(lookups, agent, release, now),
+            _ => Some(live_verdict(agent, release.as_ref(), now)),
         };
-        self.result_of(&verdict, agent)
-    }
-
-    /// Whether the status of an `agent` lacks the awaited commit.
-    pub fn is_commit_unknown(&self, agent: &Object) -> bool {
-        let AwaitedRelease::Commit(hash) = &self.awaited else { return false };
-        StatusDetails::read(agent).release.is_none_or(|release| release.find(hash).is_none())
-    }
-
-    /// `None`: the verdict on the live release decides.
-    fn verdict_on_commit(
-        &self,
-        agent: &Object,
-        release: Option<&ReleaseDetails>,
-        now: Option<&ReleaseId>,
-    ) -> Option<ReleaseVerdict> {
-        let AwaitedRelease::Commit(hash) = &self.awaited else { return None };
-        let Some((release, commit)) = release.and_then(|release| Some((release, release.find(hash)?))) else {
-            let message = if is_suspended(agent) {
-                "the agent is suspended".to_owned()
-            } else {
-                format!("waiting for Serin to find {hash:.7} among the commits to `revertPaths`")
-            };
-            return Some(ReleaseVerdict::new(VerdictCause::NotObserved, message));
-        };
-        if commit.progress == CommitProgress::Deployed {
-            return None;
-        }
-        let verdict = release.verdict_on(commit);
-        // The tool may just have deployed the commit again.
-        let is_outdated = release.is_settling || now.is_some_and(|now| now.to_string() != release.id);
-        let is_newest = release.commits.first() == Some(commit) || release.other_commits.first() == Some(commit);
-        if verdict.state.is_failure() && is_outdated && is_newest {
-            return Some(ReleaseVerdict::new(VerdictCause::NotObserved, UNOBSERVED));
-        }
-        Some(verdict)
+        verdict.map_or_else(|| ChangeResult::Live(CHANGES_NO_PODS.to_owned()), |it| self.result_of(&it, agent))
     }
 
     fn result_of(&mut self, verdict: &ReleaseVerdict, agent: &Object) -> ChangeResult {
@@ -127,6 +100,27 @@ impl ReleaseWait {
         };
         ChangeResult::of(verdict, &seen)
     }
+}
+
+fn verdict_on_commit(
+    lookups: &mut [CommitLookup],
+    agent: &Object,
+    release: &ReleaseDetails,
+    now: &ReleaseId,
+) -> Option<ReleaseVerdict> {
+    let is_outdated = release.is_settling || now.to_string() != release.id;
+    let verdict = if is_outdated {
+        // The tool may just have deployed the commit, or have deployed it again.
+        let verdict = lookups.first()?.clone().verdict(release);
+        let holds = |it: &ReleaseVerdict| matches!(it.cause, VerdictCause::Succeeded | VerdictCause::ManifestRefused);
+        verdict.filter(holds).unwrap_or_else(|| ReleaseVerdict::new(VerdictCause::NotObserved, UNOBSERVED))
+    } else {
+        lookups.iter_mut().find_map(|lookup| lookup.verdict(release))?
+    };
+    if verdict.cause == VerdictCause::NotObserved && is_suspended(agent) {
+        return Some(ReleaseVerdict::new(VerdictCause::NotObserved, "the agent is suspended"));
+    }
+    Some(verdict)
 }
 
 /// The verdict on the release that the workload has `now`. The status may be about another.
@@ -159,15 +153,9 @@ pub fn recent_commits(agent: &Object) -> Vec<CommitDetails> {
     StatusDetails::read(agent).release.map(|release| release.commits).unwrap_or_default()
 }
 
-/// Whether the live release of an `agent` is known to have the commit with this `hash`.
-pub fn is_deployed(agent: &Object, hash: &str) -> bool {
-    let release = StatusDetails::read(agent).release;
-    release.is_some_and(|release| release.find(hash).is_some_and(|it| it.progress == CommitProgress::Deployed))
-}
-
 /// Whether the only known commit is older than the `agent`, and is not confirmed.
 pub fn has_only_unconfirmed_commit(agent: &Object) -> bool {
-    matches!(recent_commits(agent)[..], [CommitDetails { progress: CommitProgress::Pending { .. }, .. }])
+    matches!(recent_commits(agent)[..], [CommitDetails { progress: CommitProgress::Unknown, .. }])
 }
 
 /// Whether the status of an `agent` is older than its last retry. An annotation does not change
@@ -192,6 +180,9 @@ pub fn last_commit_note(agent: &Object) -> Option<String> {
         CommitProgress::Pending { message } => Some(format!(
             "commit {commit} may not be deployed ({message}); to wait for its verdict, add --commit {commit}"
         )),
+        CommitProgress::Unknown => {
+            Some(format!("commit {commit} may not be deployed, because your tool reports no revision"))
+        }
         CommitProgress::Failed { message } if !has_failed_check && !is_outdated => {
             Some(format!("the last commit, {commit}, has failed: {message}"))
         }

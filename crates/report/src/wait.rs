@@ -22,6 +22,8 @@ pub enum ChangeResult {
     Failed(String),
     /// It has failed, but still runs. A promotion, a rollback or a passing test can follow.
     Kept(String),
+    /// Serin cannot know which release has it. A late annotation can end that.
+    Unknown(String),
     /// Its manifest is refused. New settings or permissions can end that without another commit.
     NotApplied(String),
 }
@@ -31,8 +33,39 @@ impl ChangeResult {
         Self::NotApplied(format!("not applied: {why}"))
     }
 
+    pub fn text(&self) -> &str {
+        match self {
+            Self::Pending(text)
+            | Self::Live(text)
+            | Self::WasLive(text)
+            | Self::NotApplied(text)
+            | Self::Kept(text)
+            | Self::Unknown(text)
+            | Self::Failed(text) => text,
+            Self::Replaced => "replaced by a newer commit or another release",
+        }
+    }
+
     pub fn is_failure(&self) -> bool {
         matches!(self, Self::Failed(_) | Self::Kept(_) | Self::NotApplied(_))
+    }
+
+    /// Of several results, the one with the most weight decides the wait.
+    pub fn weight(&self) -> u8 {
+        match self {
+            Self::Live(_) => 0,
+            Self::WasLive(_) => 1,
+            Self::Unknown(_) => 2,
+            Self::Replaced => 3,
+            Self::Pending(_) => 4,
+            Self::NotApplied(_) => 5,
+            Self::Failed(_) | Self::Kept(_) => 6,
+        }
+    }
+
+    /// Whether it says how a release has ended.
+    pub fn is_verdict(&self) -> bool {
+        matches!(self, Self::Live(_) | Self::WasLive(_) | Self::Failed(_))
     }
 
     pub fn is_open_or_failed(&self) -> bool {
@@ -84,6 +117,7 @@ impl ChangeResult {
             VerdictState::Failed | VerdictState::NeedsPerson => Self::Failed(verdict.text()),
             VerdictState::NotApplied => Self::NotApplied(verdict.text()),
             VerdictState::Replaced => Self::Replaced,
+            VerdictState::Unknown => Self::Unknown(verdict.text()),
         }
     }
 }

@@ -1,5 +1,6 @@
 //! The manifest of an agent at a commit.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -13,10 +14,12 @@ use crate::cli::common::overlay::{with_build_hint, write_failure};
 use crate::cli::common::selection::Selection;
 use crate::cli::exit::Failure;
 use crate::cli::output::print_note;
+use crate::setup::values::VALUES_FILE;
 use serin_api::Version;
 use serin_api::preset;
 use serin_api::preset::Preset;
 use serin_api::version::content::VersionContent;
+use serin_api::workload::revert_paths;
 use serin_api::workload::{WORKLOAD, adopts_objects, deployment_of, with_template_of};
 use serin_base::ids::{AgentKey, BlobId, CommitSha, TreePath};
 use serin_base::object::{Object, ObjectKey};
@@ -27,9 +30,11 @@ use serin_controller::reconcile::sources::manifest_history::{last_change, restor
 use serin_controller::reconcile::sources::{LoadedCommit, Source};
 use serin_controller::settings::resolve::load;
 use serin_controller::settings::{Environment, GivenSettings, SettingsUse, SourceOptions};
+use serin_engine::input::freeze::FREEZE_FILE;
 use serin_engine::state::recorded::RolloutState;
 use serin_git::RepositoryError;
 use serin_git::checkout::Checkout;
+use serin_manifest::POLICY_FILE;
 use serin_manifest::decision::by_hand::{ManualEdit, ManualOutcome, title};
 use serin_manifest::decision::commit_files::{CommitFiles, RestoreTarget};
 use serin_manifest::decision::content::{
@@ -40,11 +45,11 @@ use serin_manifest::decision::lost_objects::{LostObject, NeededObject};
 use serin_manifest::{KindRule, has_invalid_candidate, users_of};
 use serin_revert::render::{BuiltEdit, Overlay, StableVersions};
 
-pub(super) struct AgentManifest {
-    pub(super) agent: AgentKey,
+pub(crate) struct AgentManifest {
+    pub(crate) agent: AgentKey,
     pub(super) path: TreePath,
     /// The manifest, with the preset of its source.
-    pub(super) object: Object,
+    pub(crate) object: Object,
     /// Whether the manifest names a preset itself.
     has_own_preset: bool,
     /// Whether the pack of its candidate is invalid, and that of stable is valid.
@@ -79,7 +84,7 @@ impl OtherObjects {
 
 impl AgentManifest {
     /// Finds the selected agent among the manifests of a commit in the clone at `root`.
-    pub(super) async fn find(
+    pub(crate) async fn find(
         root: &Path,
         commit: CommitSha,
         selection: &Selection,
@@ -145,12 +150,28 @@ impl AgentManifest {
         self.loaded.manifest(&self.agent).unwrap_or_else(|| Arc::new(self.object.clone()))
     }
 
+    /// The files that only Serin reads.
+    pub(crate) fn own_files(&self) -> BTreeSet<TreePath> {
+        let manifests = self.loaded.desired.objects.values().map(|manifest| manifest.file.clone());
+        manifests.chain([FREEZE_FILE, POLICY_FILE, VALUES_FILE].map(TreePath::new)).collect()
+    }
+
+    /// The other agents whose `revertPaths` have one of these `files`.
+    pub(crate) fn other_agents_with(&self, files: &BTreeSet<&TreePath>) -> Vec<AgentKey> {
+        let has_file =
+            |manifest: &Object| revert_paths(manifest).iter().any(|path| files.iter().any(|it| path.overlaps(it)));
+        let agents = self.loaded.desired.objects.keys().filter_map(ObjectKey::as_agent);
+        agents
+            .filter(|other| *other != self.agent && self.loaded.manifest(other).is_some_and(|it| has_file(&it)))
+            .collect()
+    }
+
     fn default_namespace(&self) -> &str {
         &self.source.options.rules.default_namespace
     }
 
     /// The file in git that stands for the manifest: its own, the kustomization or `Chart.yaml`.
-    pub(super) fn file_in_git(&self) -> TreePath {
+    pub(crate) fn file_in_git(&self) -> TreePath {
         let built = self.loaded.overlay.as_ref().filter(|overlay| !overlay.build.inputs().contains_key(&self.path));
         built.map_or_else(|| self.path.clone(), |overlay| overlay.build.entry_file())
     }

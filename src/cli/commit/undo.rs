@@ -75,13 +75,8 @@ pub(super) fn files_before(clone: &UserClone, commit: &CommitSha, tip: &CommitSh
         if !clone.is_same(&path, commit, tip) {
             return Err(cannot_undo(commit, &format!("a later commit has changed {path}")));
         }
-        // With the filters, the file is as a checkout would write it.
-        let read =
-            clone.git(&["cat-file", "--filters", &format!("{parent}:{path}")]).output().map_err(Failure::internal)?;
-        if !read.status.success() {
-            return Err(cannot_undo(commit, &format!("git cannot read {path}")));
-        }
-        files.insert(path, read.stdout);
+        let contents = clone.checked_out(&parent, &path).map_err(|failure| cannot_undo(commit, failure.text()))?;
+        files.insert(path, contents);
     }
     Ok(files)
 }

@@ -192,6 +192,13 @@ impl UserClone {
         self.read(&["cat-file", "blob", &format!("{revision}:{path}")]).ok()
     }
 
+    /// A file as a checkout of the `commit` would write it.
+    pub(crate) fn checked_out(&self, commit: &CommitSha, path: &TreePath) -> Result<Vec<u8>, Failure> {
+        let read =
+            self.git(&["cat-file", "--filters", &format!("{commit}:{path}")]).output().map_err(Failure::internal)?;
+        if read.status.success() { Ok(read.stdout) } else { Err(not_ready(format!("git cannot read {path}"))) }
+    }
+
     /// The last commit up to `tip` that has changed a file. `None`: the clone does not have it.
     pub(crate) fn last_change(&self, tip: &CommitSha, path: &TreePath) -> Option<String> {
         let shown = self.read(&["log", "-1", "--format=%h (%s)", tip.as_str(), "--", &literal(path)]);
@@ -239,44 +246,56 @@ impl UserClone {
         &self,
         base: &CommitSha,
         contents: impl Fn() -> Result<FileContents, Failure>,
+        deleted: &[TreePath],
         message: &str,
     ) -> Result<UnpushedCommit, Failure> {
         self.read(&["merge", "--quiet", "--ff-only", base.as_str()])?;
         let files = contents()?;
-        files.keys().try_for_each(|path| self.check_link(path))?;
+        let paths = Vec::from_iter(deleted.iter().chain(files.keys()));
+        paths.iter().try_for_each(|path| self.check_link(path))?;
         let staged = &["ls-files", "--stage", "-z", "--"];
-        let staged = read_git(self.git(staged).args(files.keys().map(literal))).map_err(not_ready)?;
+        let staged = read_git(self.git(staged).args(paths.iter().copied().map(literal))).map_err(not_ready)?;
         let mut new = UnpushedCommit { commit: base.clone(), base: base.clone(), before: BTreeMap::new(), staged };
-        let written = self.write(&files, &mut new.before);
+        let written = self.write(&paths, &files, &mut new.before);
         let is_written = written.is_ok();
-        let Err(failure) = written.and_then(|()| self.commit_files(&files, message)) else {
+        let Err(failure) = written.and_then(|()| self.commit_files(&paths, message)) else {
             new.commit = self.read(&["rev-parse", "HEAD"]).map(CommitSha::new)?;
             return Ok(new);
         };
         let hints = if is_written { self.keep_changes(&files)? } else { Vec::new() };
         self.restore(&new)?;
-        let verb = if files.len() == 1 { "is" } else { "are" };
-        let files = files.keys().map(TreePath::as_str).collect::<Vec<_>>().join(" and ");
+        let verb = if paths.len() == 1 { "is" } else { "are" };
+        let files = paths.into_iter().map(TreePath::as_str).collect::<Vec<_>>().join(" and ");
         let failure = not_ready(format!("{}; {files} {verb} unchanged", failure.text()));
         Err(hints.iter().fold(failure, |failure, hint| failure.hint(hint)))
     }
 
-    fn write(&self, files: &FileContents, before: &mut BTreeMap<TreePath, Option<Vec<u8>>>) -> Result<(), Failure> {
-        for (path, contents) in files {
+    /// Deletes those of the `paths` that the `files` lack.
+    fn write(
+        &self,
+        paths: &[&TreePath],
+        files: &FileContents,
+        before: &mut BTreeMap<TreePath, Option<Vec<u8>>>,
+    ) -> Result<(), Failure> {
+        for &path in paths {
             let file = self.root.join(path.as_str());
             let failed = |error| not_ready(format!("cannot change {}: {error}", file.display()));
             let old = if file.exists() { Some(fs::read(&file).map_err(failed)?) } else { None };
             file.parent().map_or(Ok(()), fs::create_dir_all).map_err(failed)?;
             before.insert(path.clone(), old);
-            fs::write(&file, contents).map_err(failed)?;
+            files
+                .get(path)
+                .map_or_else(|| fs::remove_file(&file), |contents| fs::write(&file, contents))
+                .map_err(failed)?;
         }
         Ok(())
     }
 
-    fn commit_files(&self, files: &FileContents, message: &str) -> Result<(), Failure> {
-        let paths = || files.keys().map(literal);
+    fn commit_files(&self, files: &[&TreePath], message: &str) -> Result<(), Failure> {
+        let paths = || files.iter().copied().map(literal);
         // Git commits a new file only after it was added.
-        read_git(self.git(&["add", "--intent-to-add", "--"]).args(paths())).map_err(not_ready)?;
+        let written = files.iter().copied().filter(|path| self.root.join(path.as_str()).exists());
+        read_git(self.git(&["add", "--intent-to-add", "--"]).args(written.map(literal))).map_err(not_ready)?;
         let commit = &["commit", "--quiet", "--only", "--message", message, "--"];
         run_git(self.git(commit).args(paths())).map_err(not_ready)
     }
@@ -297,7 +316,8 @@ impl UserClone {
     /// A file that the commit has although it was not planned. A hook may add all files that the
     /// user has changed.
     pub(crate) fn added_file(&self, new: &UnpushedCommit) -> Result<Option<String>, Failure> {
-        let changed = self.read(&["diff", "--name-only", "-z", new.base.as_str(), new.commit.as_str()])?;
+        let changed =
+            self.read(&["diff", "--name-only", "--no-renames", "-z", new.base.as_str(), new.commit.as_str()])?;
         let is_planned = |path: &str| new.before.contains_key(&TreePath::new(path));
         Ok(changed.split_terminator('\0').find(|path| !is_planned(path)).map(str::to_owned))
     }

@@ -23,6 +23,8 @@ pub enum ExitStatus {
     Replaced = 5,
     /// `serin wait`: the time is over.
     TimedOut = 6,
+    /// `serin wait`: Serin cannot know which release has the commit.
+    Unknown = 7,
     /// A bug, or a failure of the machine (`EX_SOFTWARE` of `sysexits.h`).
     Internal = 70,
 }

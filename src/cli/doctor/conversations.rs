@@ -122,6 +122,7 @@ async fn examine(
         judge: get_any(query.judge_provider(&agent.namespace)).await?,
         known_failures: None,
         waived: WaivedTests::default(),
+        kept_parts: None,
         remembered: None,
         draws: None,
         verdict: None,

@@ -6,11 +6,13 @@ use serde_json::json;
 use serin_api::analysis::confirm::{CaseFinding, CaseTries};
 use serin_api::analysis::conversation::{TestCase, ToolCall};
 use serin_api::analysis::pairwise::PairOutcome;
+use serin_api::analysis::responses::Loss;
 use serin_base::text::{render_columns, without_controls};
 use serin_measure::conversation::{CUT_OFF, CaseAttempt, CaseResult, JudgedPair};
 use serin_measurement::cases::QuotedAnswers;
 use serin_measurement::confirmation::ConfirmedCase;
 use serin_measurement::excerpt::quote;
+use serin_measurement::transcript::CaseGroup;
 use serin_measurement::transcript::{CaseTranscript, TranscriptReply, VersionTranscript};
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -32,6 +34,9 @@ pub(super) struct CaseReport {
     /// With `confirm`. The other fields then describe the most telling try.
     #[serde(flatten)]
     repeats: Option<RepeatReport>,
+    /// What its responses lack, whether or not that has decided the metric.
+    #[serde(skip)]
+    pub(super) loss: Option<(CaseFinding, Loss)>,
     #[serde(flatten)]
     pub(super) agent: AttemptReport,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -154,6 +159,7 @@ impl CaseReport {
             required: case.is_required,
             messages: case.turns.iter().map(|turn| turn.message.clone()).collect(),
             repeats: None,
+            loss: None,
             agent,
             baseline: None,
             pairwise: None,
@@ -223,7 +229,7 @@ impl CaseReport {
     }
 
     pub(super) fn transcript(&self) -> CaseTranscript {
-        CaseTranscript {
+        let mut transcript = CaseTranscript {
             name: self.name.clone(),
             required: self.required,
             finding: self.repeats.map(|repeats| repeats.finding),
@@ -233,7 +239,13 @@ impl CaseReport {
             candidate: self.agent.transcript(),
             stable: self.baseline.as_ref().map(AttemptReport::transcript),
             shortened: false,
+        };
+        if let Some((finding, loss)) = self.loss.as_ref().filter(|_| transcript.group() >= CaseGroup::Flaky) {
+            transcript.finding = Some(*finding);
+            transcript.candidate.failure = Some(loss.to_string());
+            transcript.candidate.turn = Some(self.messages.len());
         }
+        transcript
     }
 
     /// The turns and the passages that matter.

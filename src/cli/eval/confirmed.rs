@@ -63,8 +63,11 @@ impl ConfirmedEval<'_> {
         self.progress.inc((self.tests.cases.len() - shown.len()) as u64);
 
         let tries = finished.tries.lock();
+        let losses = tries.cases_with_loss();
         let confirmed = |(number, case): (usize, ShownCase)| {
-            case.report.confirmed_as(tries.case(number)).with_loss(tries.lost_transcript(number))
+            let mut report = case.report.confirmed_as(tries.case(number)).with_loss(tries.lost_transcript(number));
+            report.loss = losses.get(&number).cloned();
+            report
         };
         let mut cases = Vec::from_iter(shown.into_iter().map(confirmed));
         if self.baseline.is_none()

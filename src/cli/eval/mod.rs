@@ -127,10 +127,14 @@ impl EvalArgs {
     pub(super) fn run(&self, given: &GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
         let here = &environment.current_dir;
         // The tests cost money, so a wrong path must not show only after them.
-        if let Some(file) = self.report.as_deref().map(|file| here.join(file))
-            && (file.is_dir() || !file.parent().is_some_and(Path::is_dir))
-        {
-            return Err(invalid("--report", "must be a file in an existing directory"));
+        if let Some(file) = self.report.as_deref().map(|file| here.join(file)) {
+            if file.is_dir() || !file.parent().is_some_and(Path::is_dir) {
+                return Err(invalid("--report", "must be a file in an existing directory"));
+            }
+            // If this run ends without a result, an earlier report must not pass for its own.
+            if file.is_file() {
+                std::fs::remove_file(&file).map_err(|error| invalid("--report", &error.to_string()))?;
+            }
         }
         match &self.rendered {
             Some(file) => {

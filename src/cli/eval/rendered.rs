@@ -94,7 +94,8 @@ pub(super) async fn run(
         let candidate = pod.started().await?;
         let stable = AppPod::find(cluster, &plan.agent).await?;
         print_note(&format!("testing pod {} (agent) against pod {} (baseline)", candidate.name, stable.name));
-        let report = suite.run(&candidate.server.into(), Some(&stable.server.into())).await?;
+        let mut report = suite.run(&candidate.server.into(), Some(&stable.server.into())).await?;
+        report.tested = format!("pod {} against pod {}", candidate.name, stable.name);
         report.with_differences().print(args.output, args.report.as_deref())
     })
     .await

@@ -21,9 +21,12 @@ use serin_base::ids::MetricValue;
 use serin_base::text::{counted, inert, render_columns, without_controls};
 use serin_controller::ui::page::{CaseList, ChangeTables, MetricVerdict, ReportPage, ReportVerdict};
 use serin_engine::rules::judging::{MetricConclusion, conclude};
+use serin_git::checkout::Checkout;
+use serin_io::clock::{Clock as _, SystemClock};
 use serin_measurement::confirmation::Confirmation;
 use serin_measurement::request::Measurement;
 use serin_measurement::response_changes::ResponseChanges;
+use serin_report::times::absolute;
 
 /// A model words most answers differently each time.
 const MAX_DIFFERENCES: usize = 10;
@@ -32,6 +35,9 @@ const MAX_DIFFERENCES: usize = 10;
 #[derive(Serialize)]
 pub(super) struct EvalReport {
     pub(super) template: String,
+    /// What was tested, for the HTML report.
+    #[serde(skip)]
+    pub(super) tested: String,
     pub(super) metrics: Vec<MetricReport>,
 }
 
@@ -246,6 +252,13 @@ impl EvalReport {
         writer.flush()
     }
 
+    /// A report is read long after its job, and beside others.
+    fn origin(&self) -> String {
+        let commit = Checkout::find(Path::new(".")).ok().and_then(|clone| clone.head());
+        let commit = commit.map(|commit| format!(", in a clone at commit {}", commit.short())).unwrap_or_default();
+        format!("Tested {} at {}{commit}.", self.tested, absolute(SystemClock.now()))
+    }
+
     fn page(&self) -> ReportPage {
         let summary = |metric: &MetricReport| {
             let compared = metric.pairwise.iter().map(|it| format!("{} (pairwise): {}", metric.name, it.summary()));
@@ -260,6 +273,7 @@ impl EvalReport {
             .flat_map(|metric| metric.cases.iter().map(|case| (metric.name.as_str(), case.transcript())));
         ReportPage {
             template: self.template.clone(),
+            origin: self.origin(),
             verdict: self.result().verdict(),
             metrics: self.metrics.iter().map(summary).collect(),
             changes: ChangeTables::new(

@@ -143,7 +143,8 @@ impl Suite {
         let reports = stream::iter(&self.metrics).map(|metric| self.run_metric(metric, run));
         let metrics = reports.buffered(at_once).try_collect().await?;
         progress.finish_and_clear();
-        Ok(EvalReport { template: self.template.clone(), metrics })
+        let tested = baseline.map_or_else(|| agent.to_string(), |baseline| format!("{agent} against {baseline}"));
+        Ok(EvalReport { template: self.template.clone(), tested, metrics })
     }
 
     /// One metric seldom fills a high `concurrency`, because its rounds wait for their slowest

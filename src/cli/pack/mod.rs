@@ -180,7 +180,7 @@ pub(crate) fn run(args: &PackArgs, given: &GivenSettings, environment: &Environm
     let planned_from: Vec<_> = planned.files.keys().map(|path| (path, read(path))).collect();
     let paths: Vec<TreePath> = planned.files.keys().cloned().collect();
     let message = publish_message(&planned.title, &planned.agents, args.commit.message.as_deref());
-    let commit = ManualCommit { planned_at: &base, message: &message, paths: &paths, aborts: None, without_git: None };
+    let commit = ManualCommit::new(&base, &message, &paths);
     args.commit.finish(&clone, &cluster, &commit, (&given, environment), || {
         match planned_from.iter().find(|(path, text)| read(path) != *text) {
             Some((path, _)) => {

@@ -82,6 +82,18 @@ pub(crate) async fn status_on_branch(
     branch.status(agent)?.cloned().ok_or_else(|| not_found(agent))
 }
 
+/// The status of the agent that a `selection` names, and when the branch was written.
+pub(crate) async fn selected_on_branch(
+    selection: &Selection,
+    given: &GivenSettings,
+    environment: &Environment,
+) -> Result<(AgentStatus, Option<String>), Failure> {
+    let branch = StatusBranchReader::open(given, environment).await?;
+    let agent = branch.find_agent(selection)?.expect("the selection names an agent");
+    let status = branch.status(agent)?.cloned().ok_or_else(|| not_found(agent))?;
+    Ok((status, branch.last_commit(SystemClock.now()).await))
+}
+
 fn not_found(agent: &AgentKey) -> Failure {
     Failure::message(ExitStatus::NotFound, format!("agent \"{agent}\" not found"))
 }

@@ -3,16 +3,8 @@
 use jiff::Timestamp;
 
 use serin_api::conditions::Reason;
-use serin_api::names::candidate_deployment;
 use serin_base::text::counted;
-use serin_engine::PhaseName;
-use serin_engine::state::candidates::RejectedCandidate;
-use serin_engine::state::delivery::ChangeState;
-use serin_engine::state::followed::DeployRecord;
-use serin_engine::status::details::RevertState;
-use serin_manifest::decision::RollbackReason;
 use serin_report::statements::statement_lines;
-use serin_report::status::AgentStatus;
 use serin_report::times::moment;
 use serin_report::view::AgentView;
 
@@ -35,7 +27,10 @@ pub(super) fn lead(view: &AgentView, now: Timestamp) -> Vec<[String; 2]> {
         Some(at) => format!("{}: {}", moment(at, now), next.what),
         None => next.what.clone(),
     }));
-    next.extend(rejected.into_iter().flat_map(|rejected| after_rejection(status, rejected)));
+    next.extend(status.steps_after_rejection().into_iter().map(|step| match step.command {
+        Some(command) => format!("{}: {command}", step.what),
+        None => step.what,
+    }));
     for (index, step) in next.into_iter().enumerate() {
         rows.push((if index == 0 { "next" } else { "" }, step));
     }
@@ -76,41 +71,4 @@ fn traffic(view: &AgentView) -> Option<String> {
     };
     let has_other_pods = status.conditions.iter().any(|it| it.reason == Reason::OriginalHasPods.to_string());
     Some(if has_other_pods { "your Deployment's own pods, beside those of Serin".to_owned() } else { split })
-}
-
-fn after_rejection(status: &AgentStatus, rejected: &RejectedCandidate) -> Vec<String> {
-    let agent = &status.agent;
-    let mut steps = Vec::new();
-    // In an outage, the message has the command that ends it.
-    if status.phase != PhaseName::Idle || status.has_outage() {
-        return steps;
-    }
-    if status.deploy_record().is_some_and(DeployRecord::is_reverted) {
-        steps.push("run git pull, and deploy the revert commit unless your tool does".to_owned());
-    } else if matches!(status.details.revert, Some(RevertState::Blocked { .. })) {
-        let others = status.deploy_record().map_or(&[][..], |record| &record.delivery.other_commits);
-        let first = others.iter().rfind(|other| other.state == ChangeState::Deployed);
-        let outside = first.filter(|_| rejected.candidate.commit.is_none());
-        let undo = outside.map(|other| {
-            format!("to go back, undo the change that has come with commit {}, and deploy that", other.commit.short())
-        });
-        steps.extend(undo.or(status.mode().words().going_back.map(str::to_owned)));
-    }
-    let has_failed = matches!(rejected.reason, RollbackReason::AnalysisFailed | RollbackReason::PodUnhealthy);
-    let explanation = rejected.explanation.as_ref().filter(|_| has_failed);
-    if explanation.is_some() {
-        steps.push("fix the cause, and push".to_owned());
-    }
-    if status.can_accept() {
-        steps.push(format!("if the change is intended: serin retry {agent} --accept REASON"));
-    }
-    if status.can_retry() {
-        steps.push(format!("to try the same version again: serin retry {agent}"));
-        let needs_logs = explanation.is_some_and(|explanation| !explanation.has_cases && !explanation.is_of_other_pods);
-        if needs_logs && status.mode().runs_pods() {
-            let logs = format!("kubectl -n {} logs deploy/{}", agent.namespace, candidate_deployment(&agent.name));
-            steps.push(format!("during that retry, to read its logs: {logs}"));
-        }
-    }
-    steps
 }

@@ -34,7 +34,9 @@ use serin_controller::settings::{Environment, GivenSettings, setting_flags};
 use serin_io::clock::{Clock, SystemClock};
 use serin_report::view;
 
-pub(crate) use current::{AgentInCluster, BranchStatuses, live_agent, status_on_branch, statuses_on_branch};
+pub(crate) use current::{
+    AgentInCluster, BranchStatuses, live_agent, selected_on_branch, status_on_branch, statuses_on_branch,
+};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:

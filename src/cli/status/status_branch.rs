@@ -221,15 +221,19 @@ impl StatusBranchReader {
         Some(format!("as of {}, the last commit on {}", moment(last.at, now), self.branch))
     }
 
-    /// The selected agents.
-    pub(super) async fn show(&self, selection: &Selection) -> Result<Shown, Failure> {
+    /// `None`: the selection names no agent.
+    pub(super) fn find_agent(&self, selection: &Selection) -> Result<Option<&AgentKey>, Failure> {
         let unknown = self.unreadable.keys().filter(|agent| !self.statuses.contains_key(agent));
         let agents: Vec<&AgentKey> = self.statuses.keys().chain(unknown).collect();
-        let found = selection.find(&agents).map_err(|failure| match failure.status() {
+        selection.find(&agents).map_err(|failure| match failure.status() {
             ExitStatus::NotFound => self.deleted(selection).unwrap_or(failure),
             _ => failure,
-        });
-        let Some(agent) = found? else {
+        })
+    }
+
+    /// The selected agents.
+    pub(super) async fn show(&self, selection: &Selection) -> Result<Shown, Failure> {
+        let Some(agent) = self.find_agent(selection)? else {
             let is_selected =
                 |status: &&AgentStatus| selection.has_namespace_of(&status.agent) && selection.has_labels_of(status);
             return Ok(Shown::List(self.statuses.values().filter(is_selected).map(AgentView::of_branch).collect()));

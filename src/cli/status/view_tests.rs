@@ -351,6 +351,23 @@ fn json_has_the_fields_of_the_status_branch_and_more() {
       },
       "state": {
         "startedRollouts": 3,
+        "releases": [
+          {
+            "number": 1,
+            "digest": "1.0.9",
+            "title": "support-pack 1.0.9",
+            "outcome": "rejected",
+            "cause": "rolled back support-pack 1.0.9 (pod unhealthy)",
+            "rollout": "support-2"
+          },
+          {
+            "number": 2,
+            "digest": "1.1.0",
+            "title": "support-pack 1.1.0",
+            "outcome": "in-progress",
+            "rollout": "support-3"
+          }
+        ],
         "rejected": [
           {
             "rollout": "support-2",

@@ -1,97 +1,114 @@
-//! The commits that a wait is about, and how they relate to those in a status.
+//! The commits that a wait is about, and where the status branch begins to know them.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::cli::common::clone::UserClone;
+use super::git_log::GitLog;
+use crate::cli::common::connect::repository_failure;
 use crate::cli::exit::Failure;
 use serin_base::ids::{BranchName, CommitSha, TreePath};
-use serin_engine::status::details::{CommitDetails, CommitProgress, ReleaseDetails};
+use serin_controller::status_reader::read_file;
 use serin_git::Repository;
+use serin_report::applied::SourceRecord;
+use serin_report::commit_lookup::Descendants;
 
-/// The questions that a [`Repository`] answers only up to a limit.
-pub trait GitLog {
-    /// The last fetched commit of a branch.
-    fn fetched_tip(&self, branch: &BranchName) -> Result<CommitSha, Failure>;
-
-    /// The first parents of `tip` that change a `path`, newest first. An empty path means any.
-    fn commits(&self, since: Option<&CommitSha>, tip: &CommitSha, path: &str) -> Result<Vec<CommitSha>, Failure>;
-
-    /// The files and submodules that differ between two commits.
-    fn changed_files(&self, since: &CommitSha, commit: &CommitSha) -> Result<Vec<TreePath>, Failure>;
+/// Where a cluster publishes the record of a source.
+pub struct RecordPlace {
+    pub status_branch: BranchName,
+    pub file: TreePath,
+    /// What follows the name of an object, if there are several clusters.
+    pub suffix: String,
 }
 
-impl GitLog for UserClone {
-    fn fetched_tip(&self, branch: &BranchName) -> Result<CommitSha, Failure> {
-        self.read(&["rev-parse", &self.tracking(branch.as_str())]).map(CommitSha::new)
-    }
-
-    fn commits(&self, since: Option<&CommitSha>, tip: &CommitSha, path: &str) -> Result<Vec<CommitSha>, Failure> {
-        let range = since.map_or_else(|| tip.to_string(), |since| format!("{since}..{tip}"));
-        let listed =
-            self.read(&["rev-list", "--first-parent", &range, "--", if path.is_empty() { "." } else { path }])?;
-        Ok(listed.lines().map(CommitSha::new).collect())
-    }
-
-    fn changed_files(&self, since: &CommitSha, commit: &CommitSha) -> Result<Vec<TreePath>, Failure> {
-        let listed = self.read(&["diff-tree", "-r", "--name-only", "-z", since.as_str(), commit.as_str()])?;
-        Ok(listed.split_terminator('\0').map(TreePath::new).collect())
-    }
-}
-
-#[derive(Clone)]
 pub struct AwaitedCommits {
-    pub repository: Arc<dyn Repository>,
-    /// The commit before the awaited ones.
-    pub base: Option<CommitSha>,
+    pub(super) repository: Arc<dyn Repository>,
+    pub(super) place: RecordPlace,
     /// The last awaited one.
-    pub commit: CommitSha,
+    pub(super) commit: CommitSha,
+    /// The commit before the awaited ones.
+    pub(super) base: Option<CommitSha>,
+    pub(super) all: BTreeSet<CommitSha>,
+    pub(super) later: Descendants,
+    /// The last commit of the status branch that was read, or that lacks the awaited commit.
+    pub(super) read: Option<CommitSha>,
 }
 
 impl AwaitedCommits {
-    /// `false` also if the clone lacks one of them.
-    pub(super) async fn contains(&self, tip: &CommitSha, commit: &CommitSha) -> bool {
-        self.repository.contains(tip, commit).await == Ok(true)
+    /// The commits after `since`, or else those that the `commit` adds to the branch.
+    pub async fn find(
+        log: &dyn GitLog,
+        repository: Arc<dyn Repository>,
+        place: RecordPlace,
+        since: Option<CommitSha>,
+        commit: CommitSha,
+    ) -> Result<Self, Failure> {
+        let all = BTreeSet::from([commit.clone()]);
+        let mut awaited =
+            Self { repository, place, commit, base: None, all, later: Descendants::default(), read: None };
+        let tip = awaited.status_tip(log)?;
+        awaited.later = log.descendants(&awaited.commit, &awaited.config_tips(log, &tip).await?)?;
+        awaited.read = awaited.last_status_without(log, &tip).await?;
+        let before = awaited.record_at(awaited.read.as_ref()).await?;
+        awaited.base = since.or_else(|| parent_on_branch(log, &awaited.commit, before.as_ref()));
+        if let Some(base) = &awaited.base {
+            awaited.all.extend(log.commits(Some(base), &awaited.commit, usize::MAX)?);
+        }
+        Ok(awaited)
     }
 
-    /// Whether a commit is the last awaited one, or a later one.
-    pub(super) async fn is_in(&self, later: Option<&CommitSha>) -> bool {
-        let Some(later) = later else { return false };
-        self.contains(later, &self.commit).await
+    pub(super) fn status_tip(&self, log: &dyn GitLog) -> Result<CommitSha, Failure> {
+        let branch = &self.place.status_branch;
+        log.fetched_tip(branch).ok_or_else(|| crate::cli::exit::not_found(format!("branch {branch} not found")))
     }
 
-    pub(super) async fn is_awaited(&self, other: &CommitSha) -> bool {
-        let Some(base) = &self.base else { return *other == self.commit };
-        self.contains(&self.commit, other).await && !self.contains(base, other).await
+    /// The newest commits that the status branch can name at its `tip`.
+    pub(super) async fn config_tips(&self, log: &dyn GitLog, tip: &CommitSha) -> Result<Vec<CommitSha>, Failure> {
+        let Some(record) = self.record_at(Some(tip)).await? else { return Ok(Vec::new()) };
+        let of_branch = record.branch.and_then(|branch| log.fetched_tip(&branch));
+        Ok([of_branch, record.commit, record.refused.map(|refused| refused.commit)].into_iter().flatten().collect())
     }
 
-    /// Whether a commit is an awaited one, or a later one.
-    pub(super) async fn is_after_base(&self, other: Option<&CommitSha>) -> bool {
-        let Some(found) = other else { return false };
-        self.is_awaited(found).await || self.is_in(other).await
+    pub(super) async fn record_at(&self, at: Option<&CommitSha>) -> Result<Option<SourceRecord>, Failure> {
+        let Some(at) = at else { return Ok(None) };
+        read_file(&*self.repository, at, &self.place.file).await.map_err(repository_failure)
     }
 
-    /// The oldest of the `listed` commits that contains a `commit`. They are newest first.
-    pub(super) async fn first_with<'a>(
-        &self,
-        listed: &'a [CommitDetails],
-        commit: &CommitSha,
-    ) -> Option<&'a CommitDetails> {
-        for entry in listed.iter().rev() {
-            if self.contains(&entry.commit, commit).await {
-                return Some(entry);
+    /// A binary search in ever more commits, so that the age of the branch does not matter.
+    async fn last_status_without(&self, log: &dyn GitLog, tip: &CommitSha) -> Result<Option<CommitSha>, Failure> {
+        for limit in [64, 4096, usize::MAX] {
+            let statuses = log.commits(None, tip, limit)?;
+            let mut unknown = 0..statuses.len();
+            while !unknown.is_empty() {
+                let middle = unknown.start.midpoint(unknown.end);
+                let record = self.record_at(Some(&statuses[middle])).await?;
+                let newest = record.and_then(|record| record.refused.map(|it| it.commit).or(record.commit));
+                unknown = if self.later.has(newest.as_ref()) { middle + 1..unknown.end } else { unknown.start..middle };
+            }
+            if unknown.start < statuses.len() || statuses.len() < limit {
+                return Ok(statuses.get(unknown.start).cloned());
             }
         }
-        None
+        Ok(None)
     }
+}
 
-    /// The listed commit with which the tool has first deployed the last awaited one.
-    pub(super) async fn first_deployment<'a>(&self, release: &'a ReleaseDetails) -> Option<&'a CommitDetails> {
-        let is_deployed = |entry: &&CommitDetails| !matches!(entry.progress, CommitProgress::Pending { .. });
-        let of_paths = self.first_with(&release.commits, &self.commit).await.filter(is_deployed);
-        let of_others = self.first_with(&release.other_commits, &self.commit).await;
-        match (of_paths, of_others) {
-            (Some(one), Some(other)) if self.contains(&one.commit, &other.commit).await => of_others,
-            _ => of_paths.or(of_others),
-        }
-    }
+/// After `git pull`, the branch is the second parent of a merge. The clone has fetched it, and it
+/// has the commit that Serin has seen `before`. If neither tells, the commits of both count.
+fn parent_on_branch(log: &dyn GitLog, commit: &CommitSha, before: Option<&SourceRecord>) -> Option<CommitSha> {
+    let parents = log.parents(commit);
+    let [first, second, ..] = &parents[..] else { return parents.first().cloned() };
+    let only = |is_on_branch: &dyn Fn(&CommitSha) -> bool| match Vec::from_iter(
+        parents.iter().filter(|it| is_on_branch(it)),
+    )[..]
+    {
+        [only] => Some(only.clone()),
+        _ => None,
+    };
+    let tips =
+        before.and_then(|record| record.branch.as_ref()).map(|branch| log.earlier_tips(branch)).unwrap_or_default();
+    let seen = before.and_then(|record| record.commit.as_ref());
+    only(&|parent| tips.contains(parent))
+        .or_else(|| only(&|parent| seen.is_some_and(|seen| log.contains(parent, seen))))
+        .or_else(|| log.merge_base(first, second))
+        .or_else(|| Some(first.clone()))
 }

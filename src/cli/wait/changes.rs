@@ -23,7 +23,7 @@ use serin_report::commit_result::CommittedChange;
 const MAX_LOADED: usize = 16;
 
 pub(super) struct ManifestReader {
-    pub(super) source: Source,
+    source: Source,
     loaded: BTreeMap<CommitSha, Arc<LoadedCommit>>,
 }
 
@@ -34,10 +34,6 @@ impl ManifestReader {
         let mut options = SourceOptions::unrestricted("default", record.path.as_str());
         options.rules = record.rules(options.rules);
         Self { source: Source::new(options, repository), loaded: BTreeMap::new() }
-    }
-
-    pub(super) fn repository(&self) -> &dyn Repository {
-        &*self.source.repository
     }
 
     async fn load(&mut self, commit: &CommitSha) -> Result<Arc<LoadedCommit>, RepositoryError> {

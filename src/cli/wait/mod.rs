@@ -2,26 +2,25 @@
 //!
 //! It reads only git. The history of a status branch has all that Serin has seen, so there is an
 //! answer long after the rollout. `in_cluster` reads the cluster instead. For a followed agent,
-//! both only find the right verdict; `engine/status/verdict` decides it.
+//! both look the commit up with `report/commit_lookup`.
 //!
 //! | File | Contents |
 //! |---|---|
-//! | `source`, `changes`, `awaited` | find out what the commit changes in one source |
-//! | `replay` | reads the status branch |
-//! | `revert_paths`, `other_files` | find the verdict on the files that another tool deploys |
-//! | `in_cluster`, `poller`, `named_commit`, `tool_sync`, `siblings` | do the same in the cluster |
+//! | `awaited`, `git_log` | find the commits, and where the status branch begins to know them |
+//! | `source`, `changes`, `other_files` | find out what they change in one source |
+//! | `replay`, `followed` | read the status branch |
+//! | `in_cluster`, `named_commit`, `live_release` | do the same in the cluster |
 
 pub mod awaited;
 mod changes;
+mod followed;
+pub mod git_log;
 mod in_cluster;
-mod named_commit;
-pub mod other_files;
-mod poller;
+pub mod live_release;
+pub mod named_commit;
+mod other_files;
 mod replay;
-mod revert_paths;
-mod siblings;
 pub mod source;
-pub mod tool_sync;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -35,18 +34,20 @@ use crate::cli::common::recorded_sources::{Reach, with_recorded_settings};
 use crate::cli::common::runtime::single_thread_runtime;
 use crate::cli::common::selection::Selection;
 use crate::cli::common::status_branches::{named_branch, status_patterns};
-use crate::cli::exit::{ExitStatus, Failure, usage};
+use crate::cli::exit::{ExitStatus, Failure, not_found, usage};
 use crate::cli::output::{print_note, print_result};
 use serin_base::ids::{BranchName, CommitSha, TreePath};
-use serin_base::text::{one_line, some_of};
+use serin_base::text::one_line;
 use serin_controller::settings::{Environment, GivenSettings, parse_seconds, setting_flags};
 use serin_git::checkout::{Checkout, MAIN_BRANCH};
 use serin_report::ClusterRecord;
 use serin_report::applied::SourceRecord;
+use serin_report::release_result::CHANGES_NO_PODS;
 use serin_report::wait::ChangeResult;
 
-use awaited::AwaitedCommits;
-use source::{AwaitedSource, RecordPlace};
+use awaited::{AwaitedCommits, RecordPlace};
+use git_log::GitLog as _;
+use source::{AwaitedSource, ClaimedPaths};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -61,7 +62,8 @@ The command reads the status branches with your git binary, and does not need cl
 With --in-cluster, it reads the cluster instead.
 
 Exit codes: 0 all changes are live, 1 a change was rolled back or refused, or its agent is degraded,
-5 a newer commit replaced a change before it went live, 6 timed out";
+5 a newer commit replaced a change before it went live, 6 timed out,
+7 Serin cannot know whether the commit is deployed";
 
 /// The time between two fetches. It grows to the default interval of the status branch.
 const FIRST_POLL: Duration = Duration::from_secs(1);
@@ -95,7 +97,7 @@ pub(crate) struct WaitArgs {
     #[arg(long, value_name = "REV")]
     pub(crate) commit: Option<String>,
 
-    /// Wait for all changes after this commit [default: the parent of --commit]
+    /// Wait for all changes after this commit [default: the commit of the branch before --commit]
     #[arg(long, value_name = "REV")]
     pub(crate) since: Option<String>,
 
@@ -147,33 +149,25 @@ pub(crate) fn run(args: &WaitArgs, given: &GivenSettings, environment: &Environm
     let (commit, mut sources) = runtime.block_on(find_sources(&clone, args, &clusters, &selection))?;
     let mut shown = BTreeMap::new();
     let mut has_moved = false;
+    let mut patience = Patience::new(ANNOTATION_TIME);
     loop {
         let mut results = Vec::new();
         for source in &mut sources {
             results.extend(runtime.block_on(source.results(&clone))?);
         }
         for (name, result) in &results {
-            let line = format!("{name}: {}", one_line(text_of(result)));
+            let line = format!("{name}: {}", one_line(result.text()));
             let before = shown.insert(name.clone(), line.clone());
             if before.as_ref() != Some(&line) {
                 has_moved |= before.is_some();
                 print_result(&line)?;
             }
         }
-        let is_early = started.elapsed() < ANNOTATION_TIME && !poll.is_timed_out();
-        let may_be_named = is_early && sources.iter().any(AwaitedSource::awaits_annotation);
-        if let Some((status, words)) = outcome(&results, &sources, poll.is_timed_out())
-            && !(status == ExitStatus::Ok && may_be_named)
-        {
+        let outcome = outcome(&results, &sources, poll.is_timed_out());
+        let may_be_named = outcome.as_ref().is_some_and(|(status, _)| *status == ExitStatus::Unknown);
+        let is_final = patience.has_ended(may_be_named) || poll.is_timed_out();
+        if let Some((status, words)) = outcome.filter(|_| is_final) {
             print_result(&format!("commit {} {words}", commit.short()))?;
-            let unknown = BTreeSet::from_iter(sources.iter().flat_map(AwaitedSource::unknown_agents));
-            if status == ExitStatus::Ok && !unknown.is_empty() {
-                print_note(&format!(
-                    "note: the commit changes files outside of `revertPaths`, and it is unknown whether they change {}; \
-                     once your tool has deployed it, run `serin wait AGENT --in-cluster`",
-                    some_of(unknown)
-                ));
-            }
             if status == ExitStatus::TimedOut && !has_moved {
                 print_note(
                     "note: the status branch is out of date if Serin is down or cannot push; `serin status` reads the cluster",
@@ -182,6 +176,23 @@ pub(crate) fn run(args: &WaitArgs, given: &GivenSettings, environment: &Environm
             return Ok(status);
         }
         poll.fetch_after_pause(&patterns);
+    }
+}
+
+/// Delays a result that the next status may still change.
+struct Patience {
+    time: Duration,
+    since: Option<Instant>,
+}
+
+impl Patience {
+    fn new(time: Duration) -> Self {
+        Self { time, since: None }
+    }
+
+    fn has_ended(&mut self, may_change: bool) -> bool {
+        self.since = may_change.then(|| self.since.unwrap_or_else(Instant::now));
+        self.since.is_none_or(|since| since.elapsed() >= self.time)
     }
 }
 
@@ -224,15 +235,6 @@ fn fetch(clone: &UserClone, patterns: &[String]) -> Result<(), Failure> {
     result.map_err(|why| Failure::message(ExitStatus::Unavailable, why))
 }
 
-fn resolve(clone: &UserClone, revision: &str) -> Option<CommitSha> {
-    let name = format!("{revision}^{{commit}}");
-    clone.read(&["rev-parse", "--verify", "--quiet", "--end-of-options", &name]).ok().map(CommitSha::new)
-}
-
-fn not_found(message: String, hint: &'static str) -> Failure {
-    Failure::message(ExitStatus::NotFound, message).hint(hint)
-}
-
 /// What a status branch says about its cluster.
 struct AwaitedCluster {
     branch: BranchName,
@@ -273,8 +275,7 @@ fn await_clusters(
         None => "Serin writes it a few seconds after its start; to wait for that, set --timeout",
     };
     let without_branch = "with a read-only token, use `serin wait AGENT --in-cluster --commit HEAD`";
-    clusters
-        .ok_or_else(|| not_found("no status branch of a running cluster found".to_owned(), hint).hint(without_branch))
+    clusters.ok_or_else(|| not_found("no status branch of a running cluster found").hint(hint).hint(without_branch))
 }
 
 /// The commit, and the sources that apply it.
@@ -285,69 +286,61 @@ async fn find_sources(
     selection: &Selection,
 ) -> Result<(CommitSha, Vec<AwaitedSource>), Failure> {
     let find = |revision: &str| {
-        resolve(clone, revision).ok_or_else(|| not_found(format!("revision {revision:?} not found"), "push it first"))
+        clone
+            .resolve(revision)
+            .ok_or_else(|| not_found(format!("revision {revision:?} not found")).hint("push it first"))
     };
-    let (commit, mut sources) = (find(args.commit.as_deref().unwrap_or("HEAD"))?, Vec::new());
-    let base = args.since.as_deref().map(find).transpose()?.or_else(|| find(&format!("{commit}^")).ok());
-    if let Some(base) = &base
-        && clone.read(&["merge-base", "--is-ancestor", base.as_str(), commit.as_str()]).is_err()
-    {
+    let commit = find(args.commit.as_deref().unwrap_or("HEAD"))?;
+    let since = args.since.as_deref().map(find).transpose()?;
+    if since.as_ref().is_some_and(|since| !clone.contains(&commit, since)) {
         return Err(usage(format!("--since must name a commit before {}", commit.short())));
     }
-    let awaited = awaited_commits(clone, base, &commit)?;
+    let repository = Arc::new(checkout_at(clone, &commit)?);
+    let mut sources = Vec::new();
+    let mut claimed = ClaimedPaths::default();
     for AwaitedCluster { branch, record: cluster, sources: records } in clusters {
         let suffix = cluster.as_ref().filter(|_| clusters.len() > 1).map(|it| format!(" in {}", it.cluster));
         for (file, record) in records.iter().filter(|(_, record)| has_commit(clone, record, &commit)) {
             let suffix = suffix.clone().unwrap_or_default();
             let place = RecordPlace { status_branch: branch.clone(), file: file.clone(), suffix };
-            let mut source = AwaitedSource::new(place, record, &awaited).await?;
+            let awaited = AwaitedCommits::find(clone, repository.clone(), place, since.clone(), commit.clone()).await?;
+            let mut source = AwaitedSource::new(awaited, record, &mut claimed).await?;
             source.skipped().await?.iter().for_each(|change| print_note(&format!("warning: {change}")));
             sources.push(source);
         }
     }
     if sources.is_empty() {
         let hint = "push it first; after a squash or a rebase, name the commit on the branch";
-        return Err(not_found(format!("commit {} is on no branch that Serin follows", commit.short()), hint));
+        return Err(not_found(format!("commit {} is on no branch that Serin follows", commit.short())).hint(hint));
     }
-    let mut claimed = Vec::new();
-    for source in &mut sources {
-        claimed.extend(source.claimed_paths().await?);
-    }
-    for source in &mut sources {
-        source.add_followed(clone, &claimed).await?;
-    }
-    let mut agents: Vec<_> = sources.iter().flat_map(AwaitedSource::agents).collect();
-    agents.sort();
-    agents.dedup();
-    let agent = selection.find(&agents.iter().collect::<Vec<_>>())?;
+    let agents = BTreeSet::from_iter(sources.iter().flat_map(|source| source.agents.clone()));
+    let agent = selection.find(&Vec::from_iter(&agents))?;
     for source in &mut sources {
         source.select(selection.namespace.as_deref(), agent).await?;
+        source.add_followed(clone, &claimed).await?;
     }
     Ok((commit, sources))
 }
 
-fn awaited_commits(clone: &UserClone, base: Option<CommitSha>, commit: &CommitSha) -> Result<AwaitedCommits, Failure> {
-    let checkout =
-        Checkout::find(clone.root()).and_then(|found| found.at(commit.as_str())).map_err(repository_failure)?;
-    Ok(AwaitedCommits { repository: Arc::new(checkout.allow_missing()), base, commit: commit.clone() })
+fn checkout_at(clone: &UserClone, commit: &CommitSha) -> Result<Checkout, Failure> {
+    let checkout = Checkout::find(clone.root()).and_then(|found| found.at(commit.as_str()));
+    Ok(checkout.map_err(repository_failure)?.allow_missing())
 }
 
 /// Whether the branch of a source has a `commit`.
 fn has_commit(clone: &UserClone, record: &SourceRecord, commit: &CommitSha) -> bool {
-    let branch = record.branch.iter().map(|branch| clone.tracking(branch.as_str()));
-    let mut tips = branch.chain(record.commit.iter().map(CommitSha::to_string));
-    tips.any(|tip| clone.read(&["merge-base", "--is-ancestor", "--", commit.as_str(), &tip]).is_ok())
+    let of_branch = record.branch.as_ref().and_then(|branch| clone.fetched_tip(branch));
+    of_branch.iter().chain(&record.commit).any(|tip| clone.contains(tip, commit))
 }
 
-pub fn text_of(result: &ChangeResult) -> &str {
+/// `None`: the wait goes on.
+pub fn exit_status(result: &ChangeResult) -> Option<ExitStatus> {
     match result {
-        ChangeResult::Pending(text)
-        | ChangeResult::Live(text)
-        | ChangeResult::WasLive(text)
-        | ChangeResult::NotApplied(text)
-        | ChangeResult::Kept(text)
-        | ChangeResult::Failed(text) => text,
-        ChangeResult::Replaced => "replaced by a newer commit or another release",
+        ChangeResult::Pending(_) => None,
+        ChangeResult::Live(_) | ChangeResult::WasLive(_) => Some(ExitStatus::Ok),
+        ChangeResult::Failed(_) | ChangeResult::Kept(_) | ChangeResult::NotApplied(_) => Some(ExitStatus::Findings),
+        ChangeResult::Replaced => Some(ExitStatus::Replaced),
+        ChangeResult::Unknown(_) => Some(ExitStatus::Unknown),
     }
 }
 
@@ -356,27 +349,21 @@ pub fn outcome(
     results: &[(String, ChangeResult)],
     sources: &[AwaitedSource],
     is_timed_out: bool,
-) -> Option<(ExitStatus, &'static str)> {
-    let has = |is_it: fn(&ChangeResult) -> bool| results.iter().any(|(_, result)| is_it(result));
-    if has(|result| matches!(result, ChangeResult::Failed(_) | ChangeResult::Kept(_))) {
-        Some((ExitStatus::Findings, "has failed (see above)"))
-    } else if has(ChangeResult::is_failure) {
+) -> Option<(ExitStatus, String)> {
+    let Some(result) = results.iter().map(|(_, result)| result).max_by_key(|result| result.weight()) else {
+        let is_deployed = sources.iter().any(AwaitedSource::has_unchanged);
+        let what = if is_deployed { CHANGES_NO_PODS } else { "changes no manifests that Serin applies" };
+        return Some((ExitStatus::Ok, format!("{what}; for earlier commits of a push, add --since")));
+    };
+    let words = match result {
+        ChangeResult::Failed(_) | ChangeResult::Kept(_) => "has failed (see above)",
         // The commit itself may have been live for long.
-        Some((ExitStatus::Findings, "cannot pass until that is applied"))
-    } else if has(|result| matches!(result, ChangeResult::Pending(_))) {
-        is_timed_out.then_some((ExitStatus::TimedOut, "has no result yet, and the timeout is over"))
-    } else if has(|result| *result == ChangeResult::Replaced) {
-        Some((ExitStatus::Replaced, "was replaced by a newer commit or another release"))
-    } else if has(|result| matches!(result, ChangeResult::WasLive(_))) {
-        Some((ExitStatus::Ok, "was live"))
-    } else if !results.is_empty() {
-        Some((ExitStatus::Ok, "is live"))
-    } else if sources.iter().any(AwaitedSource::has_unchanged) {
-        Some((
-            ExitStatus::Ok,
-            "is deployed, and changes no pods of an agent; for earlier commits of a push, add --since",
-        ))
-    } else {
-        Some((ExitStatus::Ok, "changes no manifests that Serin applies; for earlier commits of a push, add --since"))
-    }
+        ChangeResult::NotApplied(_) => "cannot pass until that is applied",
+        ChangeResult::Pending(_) => "has no result yet, and the timeout is over",
+        ChangeResult::Replaced => "was replaced by a newer commit or another release",
+        ChangeResult::Unknown(_) => "has no known result (see above); to wait for one agent only, name it",
+        ChangeResult::WasLive(_) => "was live",
+        ChangeResult::Live(_) => "is live",
+    };
+    Some((exit_status(result).or(is_timed_out.then_some(ExitStatus::TimedOut))?, words.to_owned()))
 }

@@ -1,8 +1,9 @@
 //! Reads the commits of a status branch in their order, from the first one that knows the awaited
 //! commit. The first result of a change counts, unless the last status has a newer verdict on it.
 
-use super::awaited::GitLog;
-use super::other_files::{AwaitedSync, SyncProgress};
+use std::collections::BTreeMap;
+
+use super::git_log::GitLog;
 use super::source::{AwaitedSource, unseen};
 use crate::cli::common::connect::repository_failure;
 use crate::cli::common::status_branches::check_format;
@@ -12,9 +13,9 @@ use serin_base::object::ObjectKey;
 use serin_controller::status_reader::{MAX_FILE_BYTES, read_blob, read_file};
 use serin_git::RepositoryError;
 use serin_report::applied::SourceRecord;
+use serin_report::commit_lookup::ChangedFiles;
 use serin_report::commit_result::LaterState;
 use serin_report::history::RolloutHistory;
-use serin_report::release_result::UNOBSERVED;
 use serin_report::status::AgentStatus;
 use serin_report::status_branch::{agent_directory, status_path};
 use serin_report::wait::ChangeResult;
@@ -22,57 +23,33 @@ use serin_report::wait::ChangeResult;
 impl AwaitedSource {
     /// Reads the new commits of the status branch, up to its `tip`.
     pub(super) async fn replay(&mut self, log: &dyn GitLog, tip: &CommitSha) -> Result<(), Failure> {
-        if self.read.as_ref() != Some(tip) {
-            self.check_formats(tip).await?;
+        if self.checked.replace(tip.clone()).as_ref() == Some(tip) {
+            return Ok(());
         }
-        let unread = self.unread(log, tip).await?;
-        for at in &unread {
-            let is_open = self.changes.iter().any(|(_, result)| self.may_change(result))
-                || self.syncs.iter().any(AwaitedSync::is_open);
-            if is_open || Some(at) == unread.last() {
-                self.read_commit(at, Some(at) == unread.last()).await.map_err(repository_failure)?;
-                self.read = Some(at.clone());
+        self.check_formats(tip).await?;
+        self.follow_config_branch(log, tip).await?;
+        for change in &mut self.followed {
+            let status: Option<AgentStatus> = read_file(&*self.awaited.repository, tip, &status_path(&change.agent))
+                .await
+                .map_err(repository_failure)?;
+            let release = status.and_then(|status| status.details.release);
+            change.is_open &= release.is_none_or(|release| release.find(change.lookup.commit.as_str()).is_none());
+        }
+        let unread =
+            if self.is_open() { log.commits(self.awaited.read.as_ref(), tip, usize::MAX)? } else { vec![tip.clone()] };
+        for at in unread.iter().rev() {
+            if (at == tip || self.is_open())
+                && let Some(record) = self.awaited.record_at(Some(at)).await?
+            {
+                self.read_commit(at, &record, tip).await.map_err(repository_failure)?;
             }
         }
-        if self.read.is_none() {
-            self.read_unreported_syncs(tip).await.map_err(repository_failure)?;
-        }
+        self.awaited.read = Some(tip.clone());
         Ok(())
     }
 
-    /// Fails if a file that this wait needs has a newer format, as after an upgrade of the cluster.
-    async fn check_formats(&self, tip: &CommitSha) -> Result<(), Failure> {
-        let repository = self.manifests.repository();
-        let agents = self.changes.iter().filter_map(|(change, _)| change.key.as_agent());
-        for path in agents.map(|agent| status_path(&agent)).chain([self.place.file.clone()]) {
-            let blob = repository.blob_at(tip, &path).await.map_err(repository_failure)?;
-            let files = repository.read(blob.as_slice(), MAX_FILE_BYTES).await.map_err(repository_failure)?;
-            files.iter().flatten().try_for_each(|contents| check_format(&self.place.status_branch, contents))?;
-        }
-        Ok(())
-    }
-
-    /// Serin need not have applied the commit if no tool reports it.
-    async fn read_unreported_syncs(&mut self, tip: &CommitSha) -> Result<(), RepositoryError> {
-        let Some(record) = self.record_at(tip).await? else { return Ok(()) };
-        for index in 0..self.syncs.len() {
-            if !record.tools.contains_key(&self.syncs[index].agent.to_string()) {
-                self.read_sync(index, tip, &record).await?;
-            }
-        }
-        Ok(())
-    }
-
-    async fn read_sync(&mut self, index: usize, at: &CommitSha, record: &SourceRecord) -> Result<(), RepositoryError> {
-        let sync = &mut self.syncs[index];
-        let status = read_file(self.manifests.repository(), at, &status_path(&sync.agent)).await?;
-        let later = LaterState { record, manifest: None, is_hidden: false, status, rollouts: Vec::new() };
-        sync.read(&self.awaited, &later).await;
-        Ok(())
-    }
-
-    pub(super) async fn record_at(&self, at: &CommitSha) -> Result<Option<SourceRecord>, RepositoryError> {
-        read_file(self.manifests.repository(), at, &self.place.file).await
+    fn is_open(&self) -> bool {
+        self.changes.iter().any(|(_, result)| self.may_change(result)) || self.followed.iter().any(|it| it.is_open)
     }
 
     /// New settings or permissions can end a refusal without another commit.
@@ -83,75 +60,90 @@ impl AwaitedSource {
         }
     }
 
-    /// The commits to read, oldest first.
-    async fn unread(&mut self, log: &dyn GitLog, tip: &CommitSha) -> Result<Vec<CommitSha>, Failure> {
-        let mut first = None;
-        if self.read.is_none() && !(self.changes.is_empty() && self.syncs.is_empty()) {
-            for at in log.commits(None, tip, self.place.file.as_str())? {
-                let Some(record) = self.record_at(&at).await.map_err(repository_failure)? else { break };
-                let refused = record.refused.as_ref().map(|refused| &refused.commit);
-                if !self.awaited.is_in(refused.or(record.commit.as_ref())).await {
-                    self.syncs.iter_mut().for_each(|sync| sync.start_after(record.tools.get(&sync.agent.to_string())));
-                    break;
-                }
-                first = Some(at);
-            }
+    /// Fails if a file that this wait needs has a newer format, as after an upgrade of the cluster.
+    async fn check_formats(&self, tip: &CommitSha) -> Result<(), Failure> {
+        let repository = &self.awaited.repository;
+        let agents = self.changes.iter().filter_map(|(change, _)| change.key.as_agent());
+        let agents = agents.chain(self.followed.iter().map(|change| change.agent.clone()));
+        for path in agents.map(|agent| status_path(&agent)).chain([self.awaited.place.file.clone()]) {
+            let blob = repository.blob_at(tip, &path).await.map_err(repository_failure)?;
+            let files = repository.read(blob.as_slice(), MAX_FILE_BYTES).await.map_err(repository_failure)?;
+            files
+                .iter()
+                .flatten()
+                .try_for_each(|contents| check_format(&self.awaited.place.status_branch, contents))?;
         }
-        let Some(since) = self.read.as_ref().or(first.as_ref()) else { return Ok(Vec::new()) };
-        let later = log.commits(Some(since), tip, "")?;
-        Ok(first.into_iter().chain(later.into_iter().rev()).collect())
+        Ok(())
     }
 
-    async fn read_commit(&mut self, at: &CommitSha, is_last: bool) -> Result<(), RepositoryError> {
-        let Some(record) = self.record_at(at).await? else { return Ok(()) };
-        let applied = if self.awaited.is_in(record.commit.as_ref()).await { record.commit.as_ref() } else { None };
+    /// Finds the new commits that contain the awaited ones.
+    async fn follow_config_branch(&mut self, log: &dyn GitLog, tip: &CommitSha) -> Result<(), Failure> {
+        let tips = self.awaited.config_tips(log, tip).await?;
+        let mut found = BTreeMap::new();
+        let of_lookups = self.followed.iter_mut().map(|change| (&change.lookup.commit, &mut change.lookup.later));
+        for (commit, later) in of_lookups.chain([(&self.awaited.commit, &mut self.awaited.later)]) {
+            if !found.contains_key(commit) {
+                found.insert(commit, log.descendants(commit, &tips)?);
+            }
+            later.clone_from(&found[commit]);
+        }
+        Ok(())
+    }
+
+    async fn read_commit(
+        &mut self,
+        at: &CommitSha,
+        record: &SourceRecord,
+        tip: &CommitSha,
+    ) -> Result<(), RepositoryError> {
         self.is_latest = record.commit.as_ref() == Some(&self.awaited.commit);
-        let Some(applied) = applied else {
-            return self.read_refusal(&record).await;
+        let Some(applied) = record.commit.as_ref().filter(|commit| self.awaited.later.has(Some(commit))) else {
+            self.read_unapplied(record);
+            return Ok(());
         };
         for index in 0..self.changes.len() {
-            let (change, result) = self.changes[index].clone();
-            let is_deployed = self.deployed.contains_key(&change.key);
-            let is_open = self.may_change(&result);
-            if !(is_open || is_last && is_deployed) {
+            if self.may_change(&self.changes[index].1) {
+                let change = self.changes[index].0.clone();
+                let later = self.later_state(at, record, applied, &change.key).await?;
+                let conditions = later.status.as_ref().map_or(&[][..], |status| &status.conditions);
+                self.changes[index].1 = change.result(&later).with_reconcile_failure(conditions);
+            }
+        }
+        for change in self.followed.iter_mut().filter(|change| change.is_open || at == tip) {
+            let blob = self.awaited.repository.blob_at(at, &status_path(&change.agent)).await?;
+            let read = Some((blob.clone(), record.tools.get(&change.agent.to_string()).cloned()));
+            if std::mem::replace(&mut change.read, read) == change.read && at != tip {
                 continue;
             }
-            let later = self.later_state(at, &record, applied, &change.key).await?;
-            let release = later.status.as_ref().and_then(|status| status.details.release.as_ref());
-            let found = match (self.deployed.get_mut(&change.key), release.filter(|_| later.manifest.is_some())) {
-                (Some(deployed), Some(release)) => deployed.result(&self.awaited, release, &later).await,
-                (Some(_), None) if !is_open => None,
-                (Some(_), None) => Some(without_release(&later).unwrap_or_else(|| change.result(&later))),
-                (None, _) => Some(change.result(&later)),
+            let status = match &blob {
+                Some(blob) => read_blob(&*self.awaited.repository, blob).await?.ok(),
+                None => None,
             };
-            let conditions = later.status.as_ref().map_or(&[][..], |status| &status.conditions);
-            self.changes[index].1 = found.unwrap_or(result).with_reconcile_failure(conditions);
-        }
-        for index in 0..self.syncs.len() {
-            let sync = &self.syncs[index];
-            if sync.is_open() || is_last && !matches!(sync.state, SyncProgress::Unchanged) {
-                self.read_sync(index, at, &record).await?;
+            change.read(record, status, &self.awaited.all);
+            let is_pending = matches!(change.result, Some(ChangeResult::Pending(_)));
+            if blob.is_none() && is_pending && !self.manifests.agents(applied).await?.contains(&change.agent) {
+                change.result = Some(ChangeResult::Replaced);
             }
         }
         Ok(())
     }
 
     /// Reads a `record` in which Serin has not applied the commit.
-    async fn read_refusal(&mut self, record: &SourceRecord) -> Result<(), RepositoryError> {
-        let result = match &record.refused {
-            Some(refused) if self.awaited.is_in(Some(&refused.commit)).await => {
-                // Serin polls no tool for a commit that it has not loaded.
-                self.syncs.iter_mut().filter(|sync| sync.is_open()).for_each(|sync| sync.state = SyncProgress::Unknown);
-                ChangeResult::Failed(refused.message.clone())
-            }
-            Some(_) | None => unseen(),
-        };
+    fn read_unapplied(&mut self, record: &SourceRecord) {
+        let refused = record.refused.as_ref().filter(|refused| self.awaited.later.has(Some(&refused.commit)));
+        let result = refused.map_or_else(unseen, |refused| ChangeResult::Failed(refused.message.clone()));
         for index in 0..self.changes.len() {
             if self.may_change(&self.changes[index].1) {
                 self.changes[index].1 = result.clone();
             }
         }
-        Ok(())
+        for change in &mut self.followed {
+            change.note_tool(record);
+            let is_unaffected = refused.is_some() && change.lookup.files == ChangedFiles::OfOtherApp;
+            if matches!(change.result, Some(ChangeResult::Pending(_))) {
+                change.result = (!is_unaffected).then(|| result.clone());
+            }
+        }
     }
 
     async fn later_state<'a>(
@@ -161,52 +153,44 @@ impl AwaitedSource {
         applied: &CommitSha,
         key: &ObjectKey,
     ) -> Result<LaterState<'a>, RepositoryError> {
-        let (mut status, mut rollouts): (Option<AgentStatus>, _) = (None, Vec::new());
+        let mut status: Option<AgentStatus> = None;
+        let mut rollouts = Vec::new();
         if let Some(agent) = key.as_agent() {
-            status = read_file(self.manifests.repository(), at, &status_path(&agent)).await?;
-            for history in self.histories_at(at, &agent).await? {
-                let Some(commit) = &history.config_commit else { continue };
-                let manifest = self.manifests.manifest(commit, key).await?;
-                rollouts.push((history, manifest));
+            status = read_file(&*self.awaited.repository, at, &status_path(&agent)).await?;
+            for (commit, history) in self.histories_at(at, &agent).await? {
+                rollouts.push((history, self.manifests.manifest(&commit, key).await?));
             }
         }
         // A status can be ahead of the record.
-        let changed_by =
-            status.as_ref().and_then(|status| status.config_commit.clone()).unwrap_or_else(|| applied.clone());
-        let is_ahead = self.manifests.source.repository.contains(&changed_by, applied).await?;
-        let commit = if is_ahead { &changed_by } else { applied };
-        let manifest = self.manifests.manifest(commit, key).await?;
-        let is_hidden = self.manifests.revealed(commit, key).await?.is_some();
+        let changed_by = status.as_ref().and_then(|status| status.config_commit.as_ref());
+        let commit = self.awaited.later.newer_of(applied, changed_by).clone();
+        let manifest = self.manifests.manifest(&commit, key).await?;
+        let is_hidden = self.manifests.revealed(&commit, key).await?.is_some();
         Ok(LaterState { record, manifest, is_hidden, status, rollouts })
     }
 
-    /// The rollouts of the awaited commit and of later ones, oldest first.
-    async fn histories_at(&mut self, at: &CommitSha, agent: &AgentKey) -> Result<Vec<RolloutHistory>, RepositoryError> {
+    /// The rollouts of the awaited commits and of later ones, oldest first, with their commits.
+    async fn histories_at(
+        &self,
+        at: &CommitSha,
+        agent: &AgentKey,
+    ) -> Result<Vec<(CommitSha, RolloutHistory)>, RepositoryError> {
         let directory = TreePath::new(format!("{}history", agent_directory(agent)));
         let mut found = Vec::new();
         let snapshot = match self.awaited.repository.snapshot(at, &directory).await {
             Err(RepositoryError::NotFound { .. }) => return Ok(found),
             snapshot => snapshot?,
         };
-        for blob in snapshot.files.values() {
-            if !self.histories.contains_key(blob) {
-                let history: Option<RolloutHistory> = read_blob(self.manifests.repository(), blob).await?.ok();
-                let is_later =
-                    self.awaited.is_after_base(history.as_ref().and_then(|it| it.config_commit.as_ref())).await;
-                self.histories.insert(blob.clone(), history.filter(|_| is_later));
+        // The names of the files begin with the time.
+        for blob in snapshot.files.values().rev() {
+            let Ok(history) = read_blob::<RolloutHistory>(&*self.awaited.repository, blob).await? else { continue };
+            let Some(commit) = history.config_commit.clone() else { continue };
+            if !self.awaited.all.contains(&commit) && !self.awaited.later.has(Some(&commit)) {
+                break;
             }
-            found.extend(self.histories[blob].clone());
+            found.push((commit, history));
         }
-        found.sort_by_key(|history| history.started_at);
+        found.sort_by_key(|(_, history)| history.started_at);
         Ok(found)
     }
-}
-
-/// The result for a followed agent whose status has no release, as while its Deployment is missing.
-/// `None`: the agent is deleted, or has never had a version.
-fn without_release(later: &LaterState<'_>) -> Option<ChangeResult> {
-    let status = later.status.as_ref().filter(|_| later.manifest.is_some())?;
-    status.deploy_record()?;
-    let why = if status.message.is_empty() { UNOBSERVED } else { &status.message };
-    Some(ChangeResult::Pending(why.to_owned()))
 }

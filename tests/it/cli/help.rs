@@ -26,11 +26,13 @@ help_of! {
     help_of_diff: ["diff", "--help"];
     help_of_preview: ["preview", "--help"];
     help_of_status: ["status", "--help"];
+    help_of_history: ["history", "--help"];
     help_of_ui: ["ui", "--help"];
     help_of_resume: ["resume", "--help"];
     help_of_promote: ["promote", "--help"];
     help_of_abort: ["abort", "--help"];
     help_of_retry: ["retry", "--help"];
+    help_of_rollback: ["rollback", "--help"];
     help_of_suspend: ["suspend", "--help"];
     help_of_unsuspend: ["unsuspend", "--help"];
     help_of_wait: ["wait", "--help"];
@@ -70,11 +72,13 @@ fn every_command_has_its_help_here() {
             "doctor",
             "wait",
             "status",
+            "history",
             "ui",
             "resume",
             "promote",
             "abort",
             "retry",
+            "rollback",
             "suspend",
             "unsuspend",
             "pack",

@@ -27,6 +27,7 @@ mod pack;
 mod preview;
 pub(crate) mod program;
 mod reaching_model;
+pub(crate) mod releases;
 mod repeated_text;
 mod rules;
 mod run;

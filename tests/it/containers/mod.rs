@@ -2,6 +2,7 @@
 //! sends requests through the Service of the agent. `tests/containers` runs them.
 
 mod follow;
+mod history;
 mod in_place;
 mod incidents;
 pub(crate) mod support;

@@ -110,6 +110,16 @@ async fn commits_without_a_rollout_have_a_result_and_a_lost_login_is_none() {
     let output = wait(&site, &site.push_file("hook.yaml", hook, "a hook"), &[]).await;
     assert!(output.code == 0 && output.stderr.contains("wipe has changed, but it is skipped"), "{}", output.stderr);
 
+    // After a pull, the first parent of the merge is the clone's own commit.
+    site.push_file("README.md", "a note", "a note");
+    site.clone.git(&["reset", "--quiet", "--hard", "HEAD^"]);
+    site.clone.write("map.yaml", &config_map(&site.namespace, "map", "b"));
+    site.clone.commit("an edit");
+    site.clone.git(&["pull", "--quiet", "--no-rebase", "--no-edit"]);
+    site.clone.push();
+    site.announce();
+    assert_result(&wait(&site, "HEAD", &[]).await, 0, "map: applied");
+
     // The last commit of this push changes no manifests.
     site.clone.write("agents/assistant.yaml", &manifest.candidate("2.0.0").render(&site.namespace));
     site.clone.commit("try 2.0.0");

@@ -254,6 +254,12 @@ fn an_upgrade_changes_no_pods_and_no_state() {
                 let known = &before["proven"][index];
                 proven.as_object_mut().unwrap().retain(|key, _| key != "release" || known.get(key).is_some());
             }
+            // The first pass adds the running version to the list of releases.
+            let listed = |state: &mut Value| state.as_object_mut().unwrap().remove("releases").unwrap_or_default();
+            let (listed_before, listed_after) = (listed(&mut before), listed(&mut after));
+            for release in listed_before.as_array().into_iter().flatten() {
+                assert!(listed_after.as_array().unwrap().iter().any(|it| it["digest"] == release["digest"]), "{name}");
+            }
             // Later releases also observe more about the pods.
             for (key, observed) in after["pods"].as_object().into_iter().flatten() {
                 if before["pods"].get(key).is_none() {

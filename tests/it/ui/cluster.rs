@@ -58,6 +58,11 @@ async fn serin_ui_keeps_the_agents_and_says_that_they_are_old_while_the_api_serv
     proxy.cut();
     let page = until_page(ui.page, "/", "This data may be old:</b> the API server sends no changes").await;
     assert!(page.contains("4 of 4 pods ready"), "{page}");
+    proxy.set_rule(|_| ProxyAction::HoldBefore);
+    proxy.cut();
+    assert!(
+        !until_page(ui.page, "/", "This data may be old:</b> the API server does not answer").await.contains("Updated")
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

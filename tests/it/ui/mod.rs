@@ -4,6 +4,7 @@ mod adopted;
 mod browser;
 mod cluster;
 mod http;
+mod releases;
 mod report;
 mod shop;
 

@@ -84,6 +84,53 @@ fn each_format_has_the_turn_and_the_call_that_differ() {
 }
 
 #[test]
+fn a_report_shows_each_loss_with_its_calls_and_never_outlives_a_failed_run() {
+    let agent = |is_complete: bool| {
+        let chat = move |body: String| async move {
+            let topic = serde_json::from_str::<Value>(&body).unwrap()["messages"][0]["content"]
+                .as_str()
+                .unwrap()
+                .to_uppercase();
+            let mut message = json!({"content": format!("The {topic} is an animal.")});
+            match &topic[..1] {
+                "A" if is_complete => {
+                    message["tool_calls"] = json!([{"function": {"name": "look_up", "arguments": "{\"shelf\":7}"}}]);
+                }
+                "B" if is_complete => {
+                    message["content"] = format!("The {topic} is an animal. <related>more</related>").into();
+                }
+                _ => {}
+            }
+            json!({"choices": [{"message": message}]}).to_string()
+        };
+        HttpServer::start(0, None, Router::new().fallback(post(chat)))
+    };
+    let tests = ["ant", "ape", "asp", "bee", "bat", "boa", "cat"].map(|topic| json!({"turns": [{"message": topic}]}));
+    let metric = json!({
+        "name": "smoke", "interval": "1m", "count": 1, "successCondition": "result[0] >= 1",
+        "provider": {"conversation": {"protocol": "openai", "tests": tests}},
+    });
+    let template = json!({
+        "apiVersion": "omnia.altairalabs.ai/v1alpha1", "kind": "RolloutAnalysis", "metadata": {"name": "smoke"}, "spec": {"metrics": [metric]},
+    });
+    let directory = tempfile::tempdir().unwrap();
+    std::fs::write(directory.path().join("smoke.yaml"), template.to_string()).unwrap();
+    let agents = [agent(false), agent(true)];
+    let [new, old] = agents.each_ref().map(|server| format!("http://127.0.0.1:{}", server.port));
+    let run = |file| {
+        serin_in(directory.path(), &["eval", file, "--url", &new, "--baseline-url", &old, "--report=report.html"])
+    };
+    assert_eq!(run("smoke.yaml").code, 1);
+    let report = std::fs::read_to_string(directory.path().join("report.html")).unwrap();
+    assert_eq!(report.matches("data-group=\"Passed\"").count(), 1);
+    assert!(
+        report.contains("look_up({&#34;shelf&#34;:7})")
+            && report.contains(&format!("Tested {new}/ against {old}/ at 20"))
+    );
+    assert!(run("missing.yaml").code != 0 && !directory.path().join("report.html").exists());
+}
+
+#[test]
 fn a_wrong_path_is_refused_before_any_test_runs() {
     let (_, output) = evaluate(0, "", &["--report", "missing/report.html"]);
     assert!(output.code == 2 && output.stderr.lines().count() == 1, "{}", output.stderr);
@@ -127,6 +174,10 @@ async fn a_report_of_2000_cases_leads_with_the_broken_one_can_be_searched_and_ke
     browser.tab_to("input[type=search]").await;
     browser.press("NORWAY sure").await;
     assert_eq!(shown().await, json!(["shipping abroad"]));
+    let is_marked = "document.querySelector('.case:not([hidden])').open && CSS.highlights.get('hit').size > 1";
+    assert_eq!(browser.value(is_marked).await, true);
+    browser.press(" stable").await;
+    assert_eq!(shown().await, json!([]));
     browser.value("document.querySelector('[value=Fixed]').click()").await;
     browser.until("#cases .none", "No case matches.").await;
     assert_eq!(browser.value("document.querySelectorAll('.x, img, link').length").await, 0);

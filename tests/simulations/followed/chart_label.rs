@@ -106,7 +106,7 @@ fn the_label_shows_that_plain_helm_has_deployed_a_new_version_of_the_chart() {
         [("1.0.1", "shop", "bot-1.0.1"), ("1.0.0", "shop", "bot-1.0.0"), ("2.0.0+a", "store", "bot-2.0.0_a")]
     {
         let commit = push_chart(&mut test, version, "shop", host);
-        test.assert_result(&commit, "Pending(\"waiting for ");
+        test.assert_result(&commit, "Unknown");
         upgrade(&mut test, label);
         test.assert_result(&commit, "Live(");
         // `serin wait` of all releases reads this.
@@ -117,7 +117,7 @@ fn the_label_shows_that_plain_helm_has_deployed_a_new_version_of_the_chart() {
     let later = push_chart(&mut test, "2.2.0", "store", "store");
     upgrade(&mut test, "bot-2.1.0");
     test.assert_result(&earlier, "Live(");
-    test.assert_result(&later, "Pending");
+    test.assert_result(&later, "Unknown");
     upgrade(&mut test, "bot-2.2.0");
     assert_eq!(test.started_rollouts(), 0);
 
@@ -150,7 +150,7 @@ fn a_label_that_is_older_than_the_commit_shows_nothing() {
         for commit in &commits {
             test.push_files(std::slice::from_ref(commit));
             let result = test.result_of(&test.repository.tip(&test.branch).unwrap());
-            assert!(result.starts_with("Pending"), "{commits:?}: {result}");
+            assert!(result.starts_with("Unknown"), "{commits:?}: {result}");
         }
     }
 }
@@ -165,7 +165,7 @@ fn a_label_that_a_rollback_has_restored_confirms_no_other_files() {
         let mut commit = is_pushed_first.then(|| push_chart(&mut test, "1.0.0", "brief", "rude"));
         set_label(&mut test, "bot-1.0.0");
         let commit = commit.get_or_insert_with(|| push_chart(&mut test, "1.0.0", "brief", "rude"));
-        test.assert_result(commit, "Pending");
+        test.assert_result(commit, "Unknown");
     }
 }
 
@@ -185,7 +185,7 @@ fn a_label_from_a_working_tree_confirms_no_later_commit() {
     let mut test = with_chart();
     set_label(&mut test, "bot-1.0.1");
     let commit = push_chart(&mut test, "1.0.1", "brief", "rude");
-    test.assert_result(&commit, "Pending");
+    test.assert_result(&commit, "Unknown");
 }
 
 #[test]

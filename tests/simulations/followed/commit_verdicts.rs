@@ -9,7 +9,8 @@ fn a_bad_commit_never_gets_the_verdict_of_the_release_before_or_after_it() {
     let mut test = guarded("replicas: 2", STEPS);
     let good = test.release("1.0.0", "2.0.0", 400);
     let bad = test.set("brief", "rude");
-    test.run_looking(20, |test| test.assert_result(&bad, "Pending"));
+    test.run_for(5);
+    test.run_looking(20, |test| test.assert_result(&bad, "Unknown"));
     test.assert_result(&good, "Live(\"live");
     assert!(last_commit_note(&test.live_agent().unwrap()).unwrap().contains(bad.short()));
     test.deploy();
@@ -57,7 +58,7 @@ fn a_rollback_of_the_tool_does_not_deploy_the_commits_before_a_revert() {
     test.set("kind", "brief");
     test.cluster.edit("helm", &key(Kind::CONFIG_MAP, "prompt"), |live| live.set(&["data", "PROMPT"], "brief")).unwrap();
     test.run_for(60);
-    test.assert_result(&undeployed, "Pending");
+    test.assert_result(&undeployed, "Unknown");
 }
 
 #[test]

@@ -98,7 +98,7 @@ fn a_new_cluster_says_that_its_only_version_was_rejected() {
     test.run_for(60);
     test.assert_status(Degraded, "because this cluster has no other version; deploy a good one");
     test.release("chart: 8", "chart: 7", 600);
-    assert_eq!((test.health().0, test.message().as_str()), (Healthy, "promoted"));
+    assert_eq!((test.health().0, test.state().releases.pop().unwrap().returns_to), (Healthy, Some(1)));
 }
 
 #[test]

@@ -62,7 +62,7 @@ fn an_outage_changes_nothing_in_git_and_the_release_passes_afterwards() {
         let commit = app.release("1.0", "2.0", 60);
         app.assert(Progressing, "Unknown", "the app gives no answer");
         app.test.run_for(120);
-        app.assert(Degraded, "False", &format!("git revert {}", commit.short()));
+        app.assert(Degraded, "False", &format!("{} is the cause, run `serin rollback", commit.short()));
         *app.vendor.lock() = "";
         app.test.run_for(180);
         app.assert(Healthy, "True", "");
@@ -146,9 +146,14 @@ fn a_rollback_of_the_tool_before_the_verdict_leaves_the_commit_to_be_reverted() 
     let conditions = json!([{"type": "Ready", "status": "False", "reason": "RollbackFailed"}]);
     app.test.tool_reports(RELEASE, &json!({"status": {"conditions": conditions}}));
     app.patch(&json!({"spec": spec}), 60);
-    let advice = format!("git still has that commit, so fix it, or run `git revert {} -m 1`", commit.short());
-    app.test.assert_result(&commit, &advice);
-    assert!(app.test.health().1.contains(&advice), "{}", app.test.health().1);
+    let advice = "git still has that commit, so fix it, or run `serin rollback prod/agent --to 3`";
+    let status = wording::view(&app.test).status;
+    assert_eq!(
+        app.test.repository.files(status.last_commit_of(&status.releases()[2]).unwrap())[&TreePath::new(APP)],
+        good.as_bytes().into()
+    );
+    app.test.assert_result(&commit, advice);
+    assert!(app.test.health().1.contains(advice), "{}", app.test.health().1);
 
     app.test.push_files(&[(APP, good)]);
     app.test.run_for(30);
@@ -159,6 +164,7 @@ fn a_rollback_of_the_tool_before_the_verdict_leaves_the_commit_to_be_reverted() 
 fn a_commit_that_waits_for_the_tool_names_the_sibling_that_fails() {
     let mut app = AppTest::in_place("Deployment");
     app.test.add_pod_fault("typo", json!({"waits": "ImagePullBackOff"}));
+    app.report(&app.tip(), 10);
     app.release("1.0 # worker", "typo # worker", 150);
     app.test.push_files(&[("app/secret.yaml", "key: new\n".to_owned())]);
     app.test.run_for(20);

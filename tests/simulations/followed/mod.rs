@@ -25,6 +25,7 @@ mod pins;
 mod promotions;
 mod release_check;
 mod released;
+mod releases;
 mod renderer;
 mod responses;
 mod restarts;

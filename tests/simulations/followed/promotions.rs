@@ -34,7 +34,7 @@ fn no_commit_is_live_before_its_promotion_ends() {
     for is_promoted_by_hand in [true, false] {
         let (mut test, commits) = with_queued_release(is_promoted_by_hand);
         for commit in &commits {
-            test.assert_git_wait(commit, None, "waiting for its promotion to end");
+            test.assert_git_wait(commit, None, "waiting for its rollout to end");
         }
         test.seconds_until(|test| test.message().starts_with("step"));
         test.run_for(5);
@@ -67,7 +67,7 @@ fn a_commit_of_stable_that_is_confirmed_during_a_promotion_by_hand_is_no_part_of
     test.set("vague", "brief");
     release_and_annotate(&mut test, "2.0.0", "1.0.0");
     let log = view(&test).status.deploy_record().unwrap().change_log();
-    assert!(log.contains(&TrackedChange { commit: joined, state: ChangeState::Released }), "{log:?}");
+    assert!(log.contains(&TrackedChange { commit: joined, state: ChangeState::Past }), "{log:?}");
 }
 
 #[test]
@@ -121,7 +121,7 @@ fn the_pods_of_a_reverted_promotion_do_not_cost_the_next_promotion_its_verdict()
     test.steer("promote", "/status/active/id");
     test.seconds_until(|test| test.pods_of("agent-stable").contains("3.0.0"));
     test.release("3.0.0", "4.0.0", 10);
-    test.assert_git_wait(&fix, None, "waiting for its promotion to end");
+    test.assert_git_wait(&fix, None, "waiting for its rollout to end");
     test.seconds_until(|test| test.message().starts_with("step"));
     test.run_for(5);
     test.assert_git_wait(&fix, Some(ExitStatus::Ok), "was live");

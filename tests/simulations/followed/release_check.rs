@@ -11,7 +11,7 @@ fn a_release_that_breaks_only_the_worker_fails_and_is_not_reverted() {
         app.test.add_pod_fault("typo", json!({"waits": "ImagePullBackOff"}));
         for (tag, words) in [("rude", "is broken"), ("down", "gives no answer"), ("typo", "cannot pull the image")] {
             let bad = app.release("1.0 # worker", &format!("{tag} # worker"), 150);
-            for words in [words, "Deployment/worker", &format!("git revert {}", bad.short())] {
+            for words in [words, "Deployment/worker", &format!("{} is the cause, run `serin rollback", bad.short())] {
                 app.assert(Degraded, "False", words);
             }
             assert_eq!(app.tip(), bad);
@@ -84,7 +84,9 @@ fn a_worker_that_fails_both_versions_is_named_with_its_commit() {
     for (tag, words) in [("down", "neither version answers, and"), ("rude", "case \"rude\" is broken")] {
         let mut app = AppTest::followed();
         let commit = app.release("1.0", tag, 400);
-        for words in [words, "changed Deployment/worker", &format!("git revert {}", commit.short())] {
+        for words in
+            [words, "changed Deployment/worker", &format!("{} is the cause, run `serin rollback", commit.short())]
+        {
             app.assert(Degraded, "False", words);
         }
         assert_eq!(app.tip(), commit);

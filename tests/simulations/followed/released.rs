@@ -8,6 +8,7 @@ use crate::wait::LiveObjects;
 use serin_controller::reconcile::follow::live::release_id;
 use serin_engine::input::deployed::ReleaseId;
 use serin_engine::status::details::with_details;
+use serin_report::commit_lookup::{ChangedFiles, CommitLookup};
 use serin_report::release_result::{AwaitedRelease, ReleaseWait};
 use serin_report::wait::ChangeResult;
 
@@ -21,7 +22,8 @@ impl AgentTest {
 
     /// What `serin wait --in-cluster --commit` says now.
     pub(super) fn result_of(&self, commit: &CommitSha) -> String {
-        self.poll(&mut ReleaseWait::new(AwaitedRelease::Commit(commit.to_string())))
+        let lookup = CommitLookup::new(commit.clone(), commit.clone(), ChangedFiles::RevertPaths);
+        self.poll(&mut ReleaseWait::new(AwaitedRelease::Commit(vec![lookup])))
     }
 
     #[track_caller]

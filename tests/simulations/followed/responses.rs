@@ -71,7 +71,39 @@ pub(super) fn with_each_record() -> Vec<Value> {
         "changes": {"cases": 3, "characters": sizes, "milliseconds": sizes, "tokens": sizes, "parts": list, "lists": list},
     });
     json_patch::merge(find_field(&mut measured, "confirmation").unwrap(), &fields);
-    vec![status, measured]
+    let mut reverted =
+        with_reverted_block().0.live(Kind::AGENT_ROLLOUT, "agent").unwrap().at("/status").unwrap().clone();
+    let figures = json!({"profile": {"tokens": 9, "items": 9, "casesWithTools": 1, "milliseconds": 9}, "largeChanges": ["tokens"]});
+    json_patch::merge(&mut reverted["releases"][1], &figures);
+    reverted["releases"][1]["unconfirmed"] = reverted["releases"][1]["commits"].clone();
+    reverted["followed"]["version"]["undoes"] = reverted["releases"][1]["commits"][0].clone();
+    vec![status, measured, reverted]
+}
+
+/// A person has reverted the image that added a block, after another release.
+fn with_reverted_block() -> (AgentTest, CommitSha) {
+    let test = installed();
+    test.write("prod/smoke.yaml", &tests());
+    let mut test = joined(test, "replicas: 2", STEPS);
+    let cluster = Arc::clone(&test.cluster);
+    test.metrics.set_answers(Arc::new(move |side, topic| {
+        let name = if side == AgentSide::Stable { "agent-stable" } else { "agent-canary" };
+        answer(
+            topic,
+            json!(cluster.live(&key(Kind::DEPLOYMENT, name)).unwrap().spec()).to_string().contains("bot:1.6.0"),
+        )
+    }));
+    test.release("1.0.0", "1.6.0", 400);
+    test.release("brief", "kind", 400);
+    let revert = test.release("1.6.0", "1.0.0", 400);
+    (test, revert)
+}
+
+#[test]
+fn what_a_reverted_release_had_added_is_no_loss() {
+    let (test, revert) = with_reverted_block();
+    assert_eq!(test.versions(), ["2 bot:1.0.0 kind", "none"], "{}", test.message());
+    assert_eq!((test.repository.tip(&test.branch), test.started_rollouts()), (Some(revert), 3));
 }
 
 fn find_field<'a>(value: &'a mut Value, name: &str) -> Option<&'a mut Value> {

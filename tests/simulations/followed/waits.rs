@@ -5,9 +5,9 @@ use super::tools::APPLICATION;
 use super::*;
 use crate::wait::{GitWait, wait_in_cluster, wait_in_git};
 use serin::cli::exit::ExitStatus;
-use serin_report::release_result::recent_commits;
 
 const FAILED: Option<ExitStatus> = Some(ExitStatus::Findings);
+const UNKNOWN: Option<ExitStatus> = Some(ExitStatus::Unknown);
 const PASSED: Option<ExitStatus> = Some(ExitStatus::Ok);
 
 impl AgentTest {
@@ -18,11 +18,9 @@ impl AgentTest {
         wait
     }
 
-    /// For a `commit` after the last change of `revertPaths`.
     #[track_caller]
-    fn assert_cluster_wait(&self, commit: &CommitSha, words: &str) {
-        let change = recent_commits(&self.live_agent().unwrap()).remove(0).commit;
-        let result = format!("{:?}", wait_in_cluster(self, &AgentKey::new("prod", "agent"), &change, commit));
+    pub(super) fn assert_cluster_wait(&self, commit: &CommitSha, words: &str) {
+        let result = format!("{:?}", wait_in_cluster(self, &AgentKey::new("prod", "agent"), commit));
         assert!(result.contains(words), "{result}");
     }
 }
@@ -98,7 +96,7 @@ fn a_shared_file_that_the_tool_cannot_build_fails_and_holds_no_prose() {
     app.test.assert_cluster_wait(&broken, "NotApplied");
     let prose = app.commit("notes.md", "text");
     app.test.run_for(30);
-    assert!(app.test.assert_git_wait(&prose, PASSED, "").is_unknown);
+    app.test.assert_git_wait(&prose, PASSED, "changes no manifests");
     app.test.assert_git_wait(&broken, FAILED, "has failed to deploy");
 
     // The error is older than the fix.
@@ -117,7 +115,7 @@ fn without_a_tool_that_syncs_by_itself_the_wait_says_what_is_unknown() {
     for mut app in [AppTest::followed(), manual] {
         let commit = app.commit(SHARED, "-rude");
         app.test.run_for(30);
-        assert!(app.test.assert_git_wait(&commit, PASSED, "changes no manifests").is_unknown);
+        app.test.assert_git_wait(&commit, UNKNOWN, "has no known result");
         // A pipeline names the commit.
         app.apply();
         app.report(&commit, 120);
@@ -131,11 +129,11 @@ fn a_release_that_no_commit_explains_makes_the_wait_ask_for_the_annotation() {
     let mut test = guarded("replicas: 2", STEPS);
     let commit = test.set("host: shop", "host: mall");
     test.run_for(90);
-    test.assert_git_wait(&commit, None, "waiting for the commit to change the pods");
+    test.assert_git_wait(&commit, UNKNOWN, "kubectl annotate deployment agent -n prod");
     test.patch(Kind::DEPLOYMENT, &json!({"spec": {"template": {"spec": {"subdomain": "other"}}}}));
     test.run_for(600);
     assert!(test.message().starts_with("promoted"), "{}", test.message());
-    test.assert_git_wait(&commit, None, "the pods have changed, but Serin cannot tell whether they have the commit");
+    test.assert_git_wait(&commit, UNKNOWN, "your tool reports no revision");
     test.patch(Kind::DEPLOYMENT, &json!({"metadata": {"annotations": {REVISION_ANNOTATION: commit}}}));
     test.run_for(90);
     test.assert_git_wait(&commit, PASSED, "live");
@@ -209,8 +207,7 @@ fn prose_does_not_get_the_verdict_of_a_later_commit_that_the_tool_syncs_with_it(
     for commit in [&prose, &source, &together] {
         app.test.assert_git_wait(commit, PASSED, "");
     }
-    let first = recent_commits(&app.test.live_agent().unwrap()).pop().unwrap().commit;
-    assert_eq!(wait_in_cluster(&app.test, &AgentKey::new("prod", "agent"), &first, &source), None);
+    app.test.assert_cluster_wait(&source, "Unknown(\"a later commit has not gone live");
 }
 
 #[test]
@@ -220,7 +217,7 @@ fn a_tool_that_ignores_the_branch_ends_the_wait_and_counts_again_once_it_moves()
     app.test.run_for(14 * 60);
     app.test.assert_git_wait(&ignored, None, "waiting for Application");
     app.test.run_for(3 * 60);
-    assert!(app.test.assert_git_wait(&ignored, PASSED, "").is_unknown);
+    app.test.assert_git_wait(&ignored, UNKNOWN, "has not reported the commit");
     app.sync(60);
     let next = app.commit(SHARED, "-rude");
     app.test.run_for(60);
@@ -239,7 +236,7 @@ fn a_manifest_that_degrades_a_followed_agent_fails() {
 }
 
 #[test]
-fn a_rejected_commit_keeps_its_result_after_the_status_has_dropped_it() {
+fn a_rejected_commit_keeps_its_result_after_many_later_ones() {
     let mut test = guarded("replicas: 2", STEPS);
     let bad = test.release("brief", "rude", 60);
     test.deploy();
@@ -247,8 +244,8 @@ fn a_rejected_commit_keeps_its_result_after_the_status_has_dropped_it() {
         test.set("host: ", "host: a");
     }
     test.release("1.0.0", "2.0.0", 400);
-    assert!(recent_commits(&test.live_agent().unwrap()).iter().all(|entry| entry.commit != bad));
-    test.assert_git_wait(&bad, FAILED, "");
+    test.assert_git_wait(&bad, FAILED, "rolled back");
+    test.assert_result(&bad, "Failed(\"rolled back");
 }
 
 #[test]
@@ -312,15 +309,26 @@ fn a_released_commit_does_not_get_the_verdict_of_a_change_by_hand() {
 }
 
 #[test]
-fn a_commit_that_only_shares_a_failed_release_is_not_called_its_cause() {
+fn without_a_revision_a_commit_does_not_get_the_verdict_of_the_next_one() {
     let mut test = guarded("replicas: 2", STEPS);
     let harmless = test.release("host: shop", "host: mall", 30);
     let bad = test.release("brief", "rude", 300);
     test.deploy();
     test.run_for(60);
+    test.assert_git_wait(&harmless, UNKNOWN, "serin.dev/revision");
+    test.assert_git_wait(&bad, FAILED, "rolled back");
+}
+
+#[test]
+fn a_commit_that_only_shares_a_failed_release_is_not_called_its_cause() {
+    let [mut app, _] = with_argo_cd();
+    let harmless = app.commit("app/notes.yaml", "a: comment\n");
+    let bad = app.commit(APP, &app.test.in_git(APP).replace("1.0 # by", "rude # by"));
+    app.sync(120);
+    app.sync(60);
     let shared = "counted as a part of a failed release";
-    test.assert_git_wait(&harmless, FAILED, shared);
-    assert!(!test.assert_git_wait(&bad, FAILED, "rolled back").output.contains(shared));
+    app.test.assert_git_wait(&harmless, FAILED, shared);
+    assert!(!app.test.assert_git_wait(&bad, FAILED, "rolled back").output.contains(shared));
 }
 
 #[test]

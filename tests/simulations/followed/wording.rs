@@ -69,7 +69,7 @@ fn a_rollback_of_the_tool_to_a_rejected_version_is_not_blamed_on_git() {
     test.run_for(60);
     test.assert_status(AgentHealth::Degraded, "stable still runs image bot:1.4.0");
     let message = test.message();
-    assert!(message.contains("previous stable version, with image bot:1.0.0"), "{message}");
+    assert!(message.contains("to return to an earlier release, run `serin rollback prod/agent`"), "{message}");
     assert!(!message.contains("git") && !message.contains("serin retry"), "{message}");
 
     test.release("1.4.0", "1.0.0", 60);

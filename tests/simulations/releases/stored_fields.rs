@@ -108,6 +108,28 @@ fn take_encoded_pairs(stored: &mut Value, written: &Value) {
     }
 }
 
+/// Format 1 has the result of each commit in the log. Checks that its release has it, and removes
+/// it from `stored`.
+fn take_past_commits(stored: &mut Value, state: &RolloutState) {
+    let Some(delivery) = stored.pointer_mut("/followed/delivery").and_then(Value::as_object_mut) else { return };
+    let promotion = delivery.remove("promotion").unwrap_or_default();
+    let lists = delivery.iter_mut().filter(|(name, _)| ["log", "otherCommits"].contains(&name.as_str()));
+    for change in lists.flat_map(|(_, list)| list.as_array_mut().unwrap()) {
+        let release = || state.release_of(&CommitSha::new(change["commit"].as_str().unwrap())).unwrap();
+        match change["state"].as_str().unwrap() {
+            "Released" if scalars(&promotion).contains(&&change["commit"]) => {
+                assert_eq!(json!(release().digest), promotion["version"]);
+            }
+            "Released" => assert!(release().outcome.went_live(), "{change}"),
+            "RolledBack" => {
+                assert!(json!(release().digest) == change["version"] && !release().outcome.went_live(), "{change}");
+            }
+            _ => continue,
+        }
+        *change = json!({"commit": change["commit"]});
+    }
+}
+
 #[test]
 fn each_field_of_the_stored_state_is_in_a_fixture() {
     let of_empty_state = unset_fields(&[RolloutState::default()]);
@@ -121,8 +143,10 @@ fn each_field_of_the_stored_state_is_in_a_fixture() {
 #[test]
 fn each_stored_state_is_read_whole() {
     for mut stored in stored_states() {
-        let written = read(&stored).to_status();
+        let read_state = read(&stored);
+        let written = read_state.to_status();
         if stored["formatVersion"].is_null() {
+            take_past_commits(&mut stored, &read_state);
             // Format 2 has these values under other names.
             for path in ["/followed", "/active/routing"] {
                 let Some(moved) = stored.pointer_mut(path) else { continue };

@@ -1,14 +1,19 @@
 //! The part of a [`Version`] that is the pod template of a Deployment.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
 use super::content::checksum_at;
+use super::content::without_hash;
+use super::fields::FieldKind;
+use super::{FIELDS, PODS};
 use super::{Pods, Version, WORKLOAD_IMAGE, WORKLOAD_TEMPLATE};
+use crate::workload::ReleaseStamp;
 use crate::workload::{ImagePins, RestartMarkers, containers, floating_tags, join_image, take_image};
 use serin_base::ids::Digest;
 use serin_base::object::fields::changed_leaves;
+use serin_base::object::short_hash;
 
 impl Version {
     /// Null without a `workloadRef`, or if only the digest of the pods is known.
@@ -50,6 +55,35 @@ impl Version {
             ImagePins::written_in(template).unpin(template);
         });
         unresolved.digest(namespace)
+    }
+
+    /// A digest that is the same whenever a tool deploys these files, whatever their stamp.
+    pub fn fingerprint(&self, namespace: &str) -> Digest {
+        self.without_stamps().digest(namespace)
+    }
+
+    /// A digest of each part that a revert can restore by itself: a reference, an image, the
+    /// content of an object, or all fields of the pods.
+    pub fn part_digests(&self, namespace: &str) -> BTreeMap<String, String> {
+        // A new version has no pins yet.
+        let plain = self.without_stamps().with_pod_template(|template| ImagePins::written_in(template).unpin(template));
+        let mut parts = BTreeMap::from_iter(plain.pods_digest().map(|digest| (PODS.to_owned(), digest)));
+        for field in FIELDS.iter().filter(|field| field.kind != FieldKind::Template) {
+            parts.extend(
+                plain.get(field).map(|value| (field.path.to_owned(), short_hash(value.to_string().as_bytes()))),
+            );
+        }
+        for item in plain.used_content(namespace) {
+            parts.insert(format!("{}/{}", item.key().kind.kind, without_hash(&item.name)), item.digest.clone());
+        }
+        parts
+    }
+
+    fn without_stamps(&self) -> Self {
+        self.with_pod_template(|template| {
+            RestartMarkers::remove_from(template);
+            ReleaseStamp::default().write_to(template);
+        })
     }
 
     /// The images of its pods that the `other` version lacks.

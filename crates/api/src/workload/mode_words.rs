@@ -71,6 +71,6 @@ pub(super) const IN_PLACE: ModeWords = ModeWords {
         before_commit: "Serin prepares the revert of commit",
         after_commit: "",
         warning: Some("the abort moves no traffic; your workload keeps this release until you deploy a revert"),
-        too_late: Some("to take a release back, revert its commit, and deploy that"),
+        too_late: Some("to take a release back, run `serin rollback`, and deploy its commit"),
     },
 };

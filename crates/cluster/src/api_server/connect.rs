@@ -44,9 +44,14 @@ impl Connection {
 
     /// Names the cluster for a person who confirms an action.
     pub fn describe(&self) -> String {
+        self.context().map_or_else(|| "this cluster".to_owned(), |name| format!("context {name:?}"))
+    }
+
+    /// The name of the context in the kubeconfig.
+    pub fn context(&self) -> Option<String> {
         let (path, context) = self.path_and_context();
         let current = || path.map_or_else(Kubeconfig::read, Kubeconfig::read_from).ok()?.current_context;
-        context.cloned().or_else(current).map_or_else(|| "this cluster".to_owned(), |name| format!("context {name:?}"))
+        context.cloned().or_else(current)
     }
 
     fn path_and_context(&self) -> (Option<&PathBuf>, Option<&String>) {

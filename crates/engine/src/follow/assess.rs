@@ -11,7 +11,6 @@ use jiff::Timestamp;
 use super::delivery::{self, DeliveryInput};
 use super::replaced;
 use super::tool_report::{DeployChange, ResolvedRevision, ToolReport};
-use crate::state::active::{ActiveRollout, Phase};
 use crate::state::candidates::RejectedCandidate;
 use crate::state::followed::{DeployRecord, DeployedVersion, LastChanges, RevertProgress, StableCommits};
 use crate::state::recorded::RolloutState;
@@ -100,7 +99,11 @@ pub enum HistoryFinding {
     Uncertain(Vec<CommitSha>),
     Revert(CommitSha),
     /// The branch still has the edits of these commits, which come newest first.
-    Cause(Vec<CommitSha>),
+    Cause {
+        commits: Vec<CommitSha>,
+        /// A commit of stable that they undo.
+        undoes: Option<CommitSha>,
+    },
     /// A later commit has undone the edits of some commits behind the version.
     UndoneCause {
         commits: Vec<CommitSha>,
@@ -172,7 +175,9 @@ fn with_finding(version: DeployedVersion, finding: HistoryFinding) -> DeployedVe
             DeployedVersion { commit, commits, revert: RevertProgress::None, ..version }
         }
         HistoryFinding::Revert(commit) => DeployedVersion { revert: RevertProgress::Deployed(commit), ..version },
-        HistoryFinding::Cause(commits) => with_cause(version, commits, RevertProgress::None),
+        HistoryFinding::Cause { commits, undoes } => {
+            DeployedVersion { undoes, ..with_cause(version, commits, RevertProgress::None) }
+        }
         HistoryFinding::UndoneCause { commits, .. } => with_cause(version, commits, RevertProgress::Committed),
     }
 }
@@ -251,11 +256,6 @@ impl FollowInput<'_> {
         let is_return = self.other_stable_version(joined).is_some()
             && self.state.is_proven(&joined.version, self.manifest.namespace());
         maintains_stable(self.manifest) && self.before.mode.runs_pods() && has_new_template && (is_cut_off || is_return)
-    }
-
-    /// The rollout whose version stable is rolling to.
-    pub(super) fn promotion(&self) -> Option<&ActiveRollout> {
-        self.state.active.as_ref().filter(|rollout| rollout.phase == Phase::Promoting)
     }
 
     /// The rejection of the live version.
@@ -363,6 +363,7 @@ impl FollowInput<'_> {
             revision,
             commit,
             commits,
+            undoes: None,
             passed_steps: returned.map_or(0, |release| release.passed_steps),
             revert: RevertProgress::None,
             appeared_at,
@@ -392,7 +393,7 @@ impl FollowInput<'_> {
     fn stable_commits(&self) -> StableCommits {
         let mut stable = self.before.stable.clone();
         if !self.before.mode.runs_pods() {
-            stable.applied.take_if(|commit| self.before.rolled_back_version(commit).is_some());
+            stable.applied.take_if(|commit| self.state.rolled_back_version(commit).is_some());
         }
         stable
     }

@@ -35,7 +35,7 @@ pub(super) fn note_revert(record: &mut DeployRecord, before: &DeployRecord, find
     let undone = match finding {
         HistoryFinding::UndoneCause { undone, .. } => undone.as_slice(),
         HistoryFinding::Revert(_) => before.version.as_ref().map_or(&[][..], |version| &version.commits),
-        HistoryFinding::Cause(_)
+        HistoryFinding::Cause { .. }
         | HistoryFinding::Uncertain(_)
         | HistoryFinding::NotFound
         | HistoryFinding::NotSearched => return,

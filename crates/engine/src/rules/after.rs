@@ -11,14 +11,14 @@ use crate::rules::compared_values;
 use crate::rules::compared_values::UNSET;
 use crate::rules::waiting::WaitReason;
 use crate::state::recorded::RolloutState;
-use crate::state::releases::{PastRelease, Release, ReleaseRun};
+use crate::state::stages::{PastRelease, ReleaseRun, StageRelease};
 use serin_api::duration::{after, elapsed, render_duration};
 use serin_api::prompt_pack::canonical_version;
 use serin_base::ids::Digest;
 use serin_base::object::ImageRef;
 use serin_base::text::some_of;
 
-impl Release {
+impl StageRelease {
     /// `None`: its compared values cannot be read yet.
     fn of(agent: &AgentContext<'_>, version: &AgentVersion) -> Option<Self> {
         let number = canonical_version(version.release.as_deref().unwrap_or_default());
@@ -62,7 +62,7 @@ impl Release {
 /// Records the release that stable runs with all its pods. Every agent with rollouts does this,
 /// because it cannot know whether another agent waits for it.
 pub(crate) fn record_release(agent: &AgentContext<'_>, state: &mut RolloutState) {
-    let Some(release) = Release::of(agent, &agent.stable) else { return };
+    let Some(release) = StageRelease::of(agent, &agent.stable) else { return };
     let runs = state.release_runs();
     let is_known = runs.last().and_then(Option::as_ref).is_some_and(|run| run.release == release);
     if !agent.is_synced() || agent.rollout_spec().is_none() || is_known {
@@ -84,8 +84,8 @@ pub(crate) fn record_release(agent: &AgentContext<'_>, state: &mut RolloutState)
 /// Records that the candidate with this digest is rejected.
 pub(crate) fn record_rejection(agent: &AgentContext<'_>, state: &mut RolloutState, digest: &Digest) {
     let candidate = agent.candidate.as_ref().filter(|candidate| candidate.digest == *digest);
-    let release = candidate.and_then(|candidate| Release::of(agent, candidate));
-    if release != Release::of(agent, &agent.stable)
+    let release = candidate.and_then(|candidate| StageRelease::of(agent, candidate));
+    if release != StageRelease::of(agent, &agent.stable)
         && let Some(release) = release
     {
         note_past(state, PastRelease { release, ran: None });
@@ -101,7 +101,9 @@ fn note_past(state: &mut RolloutState, past: PastRelease) {
 
 /// Forgets the rejection of a candidate that starts again, so that a later stage waits for it.
 pub(super) fn note_retry(agent: &AgentContext<'_>, state: &mut RolloutState) {
-    let Some(release) = agent.candidate.as_ref().and_then(|candidate| Release::of(agent, candidate)) else { return };
+    let Some(release) = agent.candidate.as_ref().and_then(|candidate| StageRelease::of(agent, candidate)) else {
+        return;
+    };
     let mut past = state.past_releases();
     if let Some(index) = past.iter().position(|past| past.ran.is_none() && past.release == release) {
         past.remove(index);
@@ -116,7 +118,7 @@ pub(crate) fn why_held(agent: &AgentContext<'_>, candidate: &AgentVersion) -> Op
         return None;
     }
     let other = rule.describe(&agent.key);
-    let Some((release, stable)) = Release::of(agent, candidate).zip(Release::of(agent, &agent.stable)) else {
+    let Some((release, stable)) = StageRelease::of(agent, candidate).zip(StageRelease::of(agent, &agent.stable)) else {
         let what = "the copies of the ConfigMaps in `after.compare`".to_owned();
         return Some(WaitReason::EarlierStage {
             message: format!("waiting for {what}"),
@@ -137,8 +139,8 @@ pub(crate) fn why_held(agent: &AgentContext<'_>, candidate: &AgentVersion) -> Op
     if release.is_tried_by(&stable, &stable) && release.files == stable.files {
         return None;
     }
-    let is_release = |other: &Release| release.is_tried_by(other, &stable);
-    let title = |shown: &Release| shown.title(release.new_names(&stable));
+    let is_release = |other: &StageRelease| release.is_tried_by(other, &stable);
+    let title = |shown: &StageRelease| shown.title(release.new_names(&stable));
     let held_for = |what: String, why: String, until| {
         Some(WaitReason::EarlierStage {
             message: format!("{} not started: {why}", title(&release)),

@@ -62,6 +62,7 @@ pub(super) fn conversation_request(
         stable_prompt: if query.includes_prompt() { stable_prompt(agent) } else { None },
         known_failures: None,
         waived: WaivedTests::default(),
+        kept_parts: agent.state.parts_before_revert(),
         remembered: None,
         draws: metric.verdict.as_ref().map(|rule| rule.max_samples.saturating_sub(drawn).min(DRAWS)),
         verdict: metric.verdict.clone(),

@@ -11,6 +11,7 @@ use jiff::SignedDuration;
 
 use crate::input::context::AgentContext;
 use crate::input::deployed::{DeployUpdate, VersionOrigin};
+use crate::releases;
 use crate::rules::outcome::{PhaseOutcome, StepOutcome, Transition, routing_of_candidate};
 use crate::rules::running::readiness;
 use crate::rules::running::readiness::{POD_POLL, Readiness};
@@ -61,6 +62,7 @@ pub(crate) fn next(agent: &AgentContext<'_>) -> Transition {
     }
     transition::note_candidate(agent, &mut next.state);
     running::run_check(agent, &mut next);
+    releases::update(agent, &mut next);
     untold::update(agent, &mut next);
     standstill::update(agent, &mut next);
     let own = agent.world.app.as_ref().and_then(|app| app.own.as_ref());

@@ -54,6 +54,7 @@ pub(crate) fn next(agent: &AgentContext<'_>) -> Transition {
     rejection::note_left_revert(agent, &mut next);
     running::watch_stable(agent, &mut next);
     running::run_check(agent, &mut next);
+    crate::releases::update(agent, &mut next);
     untold::update(agent, &mut next);
     standstill::update(agent, &mut next);
     if let Some(at) = inherited::room_check_at(agent, &next.state) {

@@ -1,7 +1,7 @@
 //! How far the tool of a followed Deployment has come with each recent commit, and what stops it.
 //! `follow/delivery` decides each field.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt;
 
 use jiff::Timestamp;
@@ -11,7 +11,6 @@ use super::candidates::RejectedCandidate;
 use super::followed::DeployRecord;
 use super::recorded::RolloutState;
 use serin_api::deploy_tool::ProblemState;
-use serin_api::names::REVISION_ANNOTATION;
 use serin_api::version::Version;
 use serin_api::workload::ReleaseStamp;
 use serin_base::defaults::is_default;
@@ -28,8 +27,6 @@ pub struct DeliveryRecord {
     /// pipeline has named. Newest first.
     #[serde(skip_serializing_if = "is_default")]
     pub other_commits: Vec<TrackedChange>,
-    #[serde(skip_serializing_if = "is_default")]
-    pub(crate) promotion: Option<UnfinishedPromotion>,
     #[serde(skip_serializing_if = "is_default")]
     pub problem: Option<ToolProblem>,
     #[serde(skip_serializing_if = "is_default")]
@@ -59,25 +56,17 @@ pub struct TrackedChange {
 pub enum ChangeState {
     /// It is not known to be deployed.
     Pushed,
-    /// The same, and a later commit has changed each of its values again, or has followed its
-    /// failed deployment.
+    /// The same for a merge of two branches that both change `revertPaths`.
+    Merged,
+    /// It is not deployed, and a later commit has changed each of its values again, or has
+    /// followed its failed deployment.
     Overwritten { by: CommitSha },
     /// The live version has it. Ends when the Deployment gets another version.
     Deployed,
-    /// Stable has run it.
-    Released,
-    /// Its version was rejected or withdrawn.
-    RolledBack { version: Digest },
-    /// Another release has come before its verdict.
+    /// It belongs to an earlier release, which has its verdict.
+    Past,
+    /// The tool has deployed only the commit that has overwritten it.
     Replaced,
-}
-
-/// A promotion that is still running although the Deployment has the next version.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct UnfinishedPromotion {
-    pub(crate) version: Digest,
-    /// The logs list them as `Released`, but they have no verdict until the promotion ends.
-    pub(crate) commits: BTreeSet<CommitSha>,
 }
 
 /// Why the tool has not deployed a commit.
@@ -113,7 +102,7 @@ pub struct WaitingCorrection {
 
 impl TrackedChange {
     pub(crate) fn is_undeployed(&self) -> bool {
-        matches!(self.state, ChangeState::Pushed | ChangeState::Overwritten { .. })
+        matches!(self.state, ChangeState::Pushed | ChangeState::Merged | ChangeState::Overwritten { .. })
     }
 }
 
@@ -162,41 +151,6 @@ impl DeployRecord {
         self.is_made_by(change) || self.changes.applied.as_ref() == Some(change)
     }
 
-    /// Whether a `change` belongs to an [`UnfinishedPromotion`].
-    pub(crate) fn is_being_promoted(&self, change: &CommitSha) -> bool {
-        self.delivery.promotion.as_ref().is_some_and(|promotion| promotion.commits.contains(change))
-    }
-
-    /// The version with which a `change` was rejected or withdrawn.
-    pub(crate) fn rolled_back_version(&self, change: &CommitSha) -> Option<&Digest> {
-        let logged = self.delivery.log.iter().find(|logged| logged.commit == *change)?;
-        let ChangeState::RolledBack { version } = &logged.state else { return None };
-        Some(version)
-    }
-
-    /// Whether the tool has deployed, or has failed to deploy, a later commit than the `rejected`
-    /// version and its revert.
-    pub fn has_moved_on_from(&self, rejected: &Digest) -> bool {
-        let has_rejected = self.digest() == Some(rejected);
-        let is_later = |change: &TrackedChange| match &change.state {
-            ChangeState::Deployed => !has_rejected && self.deployed_revert() != Some(&change.commit),
-            ChangeState::Pushed | ChangeState::Overwritten { .. } => {
-                self.problem_of(&change.commit).is_some_and(|problem| problem.state != ProblemState::Paused)
-            }
-            ChangeState::RolledBack { version } => version != rejected,
-            ChangeState::Released | ChangeState::Replaced => false,
-        };
-        let is_rejected = |change: &TrackedChange| match &change.state {
-            ChangeState::RolledBack { version } => version == rejected,
-            state => has_rejected && *state == ChangeState::Deployed,
-        };
-        let has_later = |log: &[TrackedChange]| {
-            log.iter().position(is_rejected).is_some_and(|index| log[..index].iter().any(is_later))
-        };
-        // The tool can deploy Serin's revert together with any later commit.
-        has_later(&self.change_log()) || self.deployed_revert().is_none() && has_later(&self.delivery.other_commits)
-    }
-
     /// Whether the tool or the pipeline has reported a commit that it has deployed.
     pub fn can_confirm_commits(&self) -> bool {
         self.changes.applied.is_some() || self.revision().is_some()
@@ -208,18 +162,7 @@ impl DeployRecord {
             return "waiting for your tool to report a chart or an artifact that has the commit".to_owned();
         }
         let why = self.changes.unconfirmed.as_ref().map(|why| format!(": {why}"));
-        if self.is_reverted() || why.is_some() || self.can_confirm_commits() {
-            return format!("waiting for your tool to deploy the commit{}", why.unwrap_or_default());
-        }
-        let kind = self.mode.words().workload;
-        let appeared_at = self.version.as_ref().and_then(|version| version.appeared_at.as_ref());
-        if appeared_at == Some(change) && self.commit().is_none() {
-            return format!(
-                "the pods have changed, but Serin cannot tell whether they have the commit; \
-                 name the deployed commit in the annotation {REVISION_ANNOTATION} of the {kind}"
-            );
-        }
-        format!("waiting for the commit to change the pods, or for the annotation {REVISION_ANNOTATION} on the {kind}")
+        format!("waiting for your tool to deploy the commit{}", why.unwrap_or_default())
     }
 
     /// What keeps the tool from deploying a `change`. That can be an error in a later commit.
@@ -244,13 +187,40 @@ impl RolloutState {
     /// after `helm rollback`.
     pub(crate) fn unreverted_rejection(&self) -> Option<&RejectedCandidate> {
         let record = self.followed.as_ref().filter(|record| !record.mode.runs_pods())?;
-        let last = record.change_log().into_iter().next()?;
-        let rejected = self.rejection(record.rolled_back_version(&last.commit)?)?;
+        let last = record.changes.pushed.as_ref()?;
+        let rejected = self.rejection(self.rolled_back_version(last)?)?;
         // A release from outside of `revertPaths` can be the first one that is known to have it.
-        let is_of_version = |other: &TrackedChange| other.state == last.state;
-        let has_other_cause =
-            rejected.candidate.commit.is_none() && record.delivery.other_commits.iter().any(is_of_version);
+        let has_other_cause = rejected.candidate.commit.is_none() && !self.release_of(last)?.other_commits.is_empty();
         (!has_other_cause).then_some(rejected)
+    }
+
+    /// The version with which a `commit` was rejected or withdrawn, once the workload has lost it.
+    pub fn rolled_back_version(&self, commit: &CommitSha) -> Option<&Digest> {
+        let release = self.release_of(commit).filter(|release| release.outcome.is_rolled_back())?;
+        (self.releases.last()?.number != release.number).then_some(&release.digest)
+    }
+
+    /// Whether the tool has deployed, or has failed to deploy, a later commit than the `rejected`
+    /// version and its revert.
+    pub fn has_moved_on_from(&self, rejected: &Digest) -> bool {
+        let Some(record) = self.followed.as_deref() else { return false };
+        let has_rejected = record.digest() == Some(rejected);
+        let is_later = |change: &TrackedChange| match &change.state {
+            ChangeState::Deployed => !has_rejected && record.deployed_revert() != Some(&change.commit),
+            ChangeState::Pushed | ChangeState::Merged | ChangeState::Overwritten { .. } => {
+                record.problem_of(&change.commit).is_some_and(|problem| problem.state != ProblemState::Paused)
+            }
+            ChangeState::Past => self.rolled_back_version(&change.commit).is_some_and(|version| version != rejected),
+            ChangeState::Replaced => false,
+        };
+        let is_rejected =
+            |change: &TrackedChange| self.release_of(&change.commit).is_some_and(|release| release.digest == *rejected);
+        let has_later = |log: &[TrackedChange]| {
+            log.iter().position(is_rejected).is_some_and(|index| log[..index].iter().any(is_later))
+        };
+        // The tool can deploy Serin's revert together with any later commit.
+        has_later(&record.change_log())
+            || record.deployed_revert().is_none() && has_later(&record.delivery.other_commits)
     }
 
     /// Whether the prepared revert of a `rollout` can still help, although the workload has another

@@ -73,6 +73,9 @@ pub struct DeployedVersion {
     /// Empty once it is stable.
     #[serde(default, skip_serializing_if = "is_default")]
     pub commits: Vec<CommitSha>,
+    /// A commit of stable that these commits undo.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) undoes: Option<CommitSha>,
     /// The most steps that a rollout of it has completed. The engine sets this.
     #[serde(default, skip_serializing_if = "is_default")]
     pub passed_steps: usize,
@@ -191,6 +194,7 @@ impl DeployRecord {
             self.stable.foreign = foreign;
         }
         version.commits.clear();
+        version.undoes = None;
         version.passed_steps = 0;
         self.replaced.clear();
     }

@@ -2,7 +2,7 @@
 //!
 //! | A version is | from | until | so that |
 //! |---|---|---|---|
-//! | proven | stable ran it with all pods, or it passed a rollout | stable returns to the one before, or two newer ones are proven | an edit to it needs no rollout |
+//! | proven | stable ran it with all pods, or it passed a rollout | its release leaves the list in `releases` | an edit to it needs no rollout |
 //! | rejected | it failed, or its promotion was reverted | a person adds it again (`rejection`) | it does not start again |
 //! | promoted | its promotion | the spec has the version from before again | a revert of the promotion rejects it |
 //! | settled | it was the candidate and equaled the spec | the manifest has another candidate, or none (`settled`) | it does not start when the spec changes |
@@ -14,7 +14,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::state::candidates::{CandidateVersion, Promotion, RejectedCandidate, ReleaseCommit};
 use crate::state::recorded::RolloutState;
-use crate::state::releases::{PastRelease, ReleaseRun};
+use crate::state::releases::Release;
+use crate::state::stages::{PastRelease, ReleaseRun};
 use serin_api::names::SOURCE_LABEL;
 use serin_api::prompt_pack::canonical_version;
 use serin_api::version::content::VersionContent;
@@ -23,8 +24,9 @@ use serin_api::workload::RolloutMode;
 use serin_base::ids::{CommitSha, Digest, RolloutId};
 use serin_base::object::Object;
 
-/// The versions that an agent can return to without a rollout: the current one, and the one before.
-const MAX_PROVEN: usize = 2;
+/// The versions whose values and copies are kept: that of stable, and the one to which `kubectl
+/// rollout undo` returns.
+const MAX_KEPT: usize = 2;
 
 /// The maximum number of rejected candidates, of promotions, and of used versions. Each has a list
 /// of its own, so that rejections push no other entry out.
@@ -92,12 +94,20 @@ impl RolloutState {
         self.proven.last().map(ProvenVersion::with_applied_pods)
     }
 
+    /// Whether stable has run this version, or is about to, so that it needs no rollout.
     pub fn is_proven(&self, version: &Version, namespace: &str) -> bool {
+        // An earlier Serin may have started or rejected it, and an upgrade must change no pod.
+        let is_return = |run: &Release| {
+            let digest = version.digest(namespace);
+            let is_on_trial = self.active.as_ref().is_some_and(|rollout| rollout.candidate.digest == digest);
+            !is_on_trial && self.rejection(&digest).or(self.rejection(&run.digest)).is_none()
+        };
         self.proven_versions().iter().any(|proven| proven.is_same(version, namespace))
+            || self.earlier_run_of(version, namespace).is_some_and(is_return)
     }
 
     /// Records that stable runs this version, or is about to. If stable returns to the previous
-    /// version, the newer version is no longer proven.
+    /// version, the values of the newer one are dropped.
     pub fn prove(&mut self, version: &Version, namespace: &str) {
         let version = version.clone().with_used_content(namespace);
         let past_releases = self.proven.last_mut().and_then(|last| last.past_releases.take());
@@ -112,7 +122,7 @@ impl RolloutState {
             }
             None => ProvenVersion { version, release, past_releases, ..ProvenVersion::default() },
         });
-        drop_oldest(&mut self.proven, MAX_PROVEN);
+        drop_oldest(&mut self.proven, MAX_KEPT);
     }
 
     /// Records the pods of the last proven version, for an agent whose pods get each edit at once.
@@ -316,10 +326,12 @@ impl RolloutState {
     /// the pods of a version it has only a digest, because variables can be secret.
     pub fn without_cluster(&self) -> Option<Self> {
         let proven = self.proven.iter().map(|it| it.replaced_by(it.version.clone().without_values())).collect();
-        let Self { started_rollouts, rejected, promotions, settled, used_versions, followed, .. } = self.clone();
+        let Self { started_rollouts, releases, rejected, promotions, settled, used_versions, followed, .. } =
+            self.clone();
         let state = Self {
             started_rollouts,
             proven,
+            releases,
             rejected,
             promotions,
             settled,

@@ -5,8 +5,8 @@
 //! branch remembers the part that does not depend on the cluster
 //! ([`recorded::RolloutState::without_cluster`]), such as the rejected candidates.
 //!
-//! `recorded` has the whole state. `known_versions` says what makes a version proven, rejected or
-//! promoted.
+//! `recorded` has the whole state, and `releases` has the past. `known_versions` says what makes a
+//! version proven, rejected or promoted.
 
 pub mod active;
 pub mod background;
@@ -22,13 +22,14 @@ pub(crate) mod left_revert;
 pub(crate) mod pods;
 pub mod recorded;
 pub mod release_check;
-pub(crate) mod releases;
+pub mod releases;
 pub mod replaced;
 pub(crate) mod restart;
 pub mod routing;
 pub mod side_records;
 pub mod stability;
 pub(crate) mod stable_check;
+pub(crate) mod stages;
 mod suspension;
 pub(crate) mod unguarded;
 pub mod untold;

@@ -12,6 +12,7 @@ use super::followed::DeployRecord;
 use super::format::{FORMAT_VERSION, with_sorted_keys};
 use super::known_versions::ProvenVersion;
 use super::pods::PodRecord;
+use super::releases::Release;
 use super::routing::{RouteRecord, Routing};
 use super::untold::UntoldOutcome;
 use super::{ObservedRoutes, ReplacedLoadBalancer, RolloutResult, StableVersion};
@@ -34,10 +35,13 @@ pub struct RolloutState {
     /// The last version that stable ran with all its pods available.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stable: Option<StableVersion>,
-    /// The versions that stable has proven: the one from before, and the current one. An edit to
-    /// any other can be rolled out (`on_edit`).
+    /// The values of the last two proven versions, of which stable keeps the last. The `releases`
+    /// have only digests.
     #[serde(skip_serializing_if = "Vec::is_empty", serialize_with = "with_sorted_keys")]
     pub proven: Vec<ProvenVersion>,
+    /// The last releases, oldest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub releases: Vec<Release>,
     /// The rollout in progress.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub active: Option<ActiveRollout>,
@@ -83,7 +87,8 @@ pub struct RolloutState {
 impl RolloutState {
     /// This state with the observations in `other`. No decision waits until they are recorded.
     pub(crate) fn with_observations_of(&self, other: &Self) -> Self {
-        Self { pods: other.pods.clone(), objections: other.objections.clone(), ..self.clone() }
+        let Self { pods, objections, releases, .. } = other;
+        Self { pods: pods.clone(), objections: objections.clone(), releases: releases.clone(), ..self.clone() }
     }
 
     pub(crate) fn phase_name(&self) -> PhaseName {
@@ -228,7 +233,7 @@ mod tests {
         let status = &schema["properties"]["status"]["properties"];
         let of_state = fields!(RolloutState {
             started_rollouts stable proven active background rejected promotions settled used_versions last_result
-            untold routes load_balancer pods objections followed
+            untold routes load_balancer pods objections followed releases
         });
         let of_rollout =
             fields!(ActiveRollout { id started_at candidate stable baseline steps completed_at routing metrics phase });

@@ -210,8 +210,8 @@ impl RolloutState {
     /// earlier one, because a release may have migrated its data.
     pub fn leave_in_place_with(&mut self, agent: &Object) {
         if !self.mode().runs_pods() && RolloutMode::of(agent).runs_pods() {
-            let Self { started_rollouts, rejected, untold, .. } = std::mem::take(self);
-            *self = Self { started_rollouts, rejected, untold, ..Self::default() };
+            let Self { started_rollouts, releases, rejected, untold, .. } = std::mem::take(self);
+            *self = Self { started_rollouts, releases, rejected, untold, ..Self::default() };
         }
     }
 }

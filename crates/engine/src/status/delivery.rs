@@ -8,7 +8,7 @@ use super::verdict::{ReleaseFinding, VerdictCause};
 use crate::input::context::AgentContext;
 use crate::rules::holds::wait_for_correction;
 use crate::rules::outcome::Transition;
-use crate::state::delivery::{ChangeState, ToolProblem, TrackedChange};
+use crate::state::delivery::ToolProblem;
 use crate::state::recorded::RolloutState;
 use serin_api::conditions::Reason;
 use serin_api::deploy_tool::ProblemState;
@@ -25,22 +25,20 @@ pub(super) fn failure(agent: &AgentContext<'_>, state: &RolloutState) -> Option<
         ProblemState::Retrying => agent.now >= after(problem.since, RETRY_DEADLINE),
         ProblemState::Failed => true,
     };
-    needs_person.then(|| StatusProblem::new(Reason::DeployFailed, describe(state, problem)))
+    needs_person.then(|| StatusProblem::new(Reason::DeployFailed, describe(agent, state, problem)))
 }
 
 /// The message for a `problem`. If the tool has rolled the commit back before a verdict, Serin has
 /// prepared no revert, so the message includes the command.
-pub(super) fn describe(state: &RolloutState, problem: &ToolProblem) -> String {
-    let last = state.followed.as_ref().and_then(|record| record.change_log().into_iter().next());
-    match last {
-        Some(TrackedChange { commit, state: ChangeState::RolledBack { version } })
-            if problem.commit.as_ref() == Some(&commit) && state.rejection(&version).is_none() =>
-        {
-            let revert = release_check::revert_command(&commit);
-            format!("{problem}; despite the rollback, git still has that commit, so fix it, or run `{revert}`")
-        }
-        Some(_) | None => problem.to_string(),
+pub(super) fn describe(agent: &AgentContext<'_>, state: &RolloutState, problem: &ToolProblem) -> String {
+    let last = state.followed.as_ref().and_then(|record| record.changes.pushed.as_ref());
+    let version =
+        last.filter(|last| problem.commit.as_ref() == Some(last)).and_then(|last| state.rolled_back_version(last));
+    if version.is_none_or(|version| state.rejection(version).is_some()) {
+        return problem.to_string();
     }
+    let command = release_check::restore_stable_command(agent, state);
+    format!("{problem}; despite the rollback, git still has that commit, so fix it, or run `{command}`")
 }
 
 /// What is known about a partial release.
@@ -66,6 +64,6 @@ pub(super) fn note(agent: &AgentContext<'_>, next: &Transition) -> Option<String
     let correction = wait_for_correction(agent, state).filter(|reason| next.waiting.as_ref() != Some(reason));
     partial(agent, state)
         .map(|finding| finding.message)
-        .or_else(|| Some(describe(state, state.delivery()?.problem.as_ref()?)))
+        .or_else(|| Some(describe(agent, state, state.delivery()?.problem.as_ref()?)))
         .or_else(|| correction.as_ref().map(ToString::to_string))
 }

@@ -75,12 +75,15 @@ pub struct ReleaseDetails {
     /// The annotation `serin.dev/retry` that the agent had at the time of the verdict.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry: Option<String>,
-    /// The recent commits to `revertPaths`, newest first.
+    /// The commits to `revertPaths` of the last releases, and the later ones. Newest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub commits: Vec<CommitDetails>,
-    /// The other commits with which the last versions have come, newest first.
+    /// The other revisions of these releases, newest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub other_commits: Vec<CommitDetails>,
+    /// Set if the tool reports no revision. It says how to change that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub without_revision: Option<String>,
     /// The digests of the other pod templates that the verdict includes, by `KIND/NAME`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub siblings: BTreeMap<String, String>,
@@ -102,6 +105,8 @@ pub enum CommitProgress {
     Deployed,
     /// Stable has run it, and another release has followed.
     Released,
+    /// The tool reports no revision, and nothing else shows which release has it.
+    Unknown,
     /// It was rolled back, or the tool has given up.
     Failed { message: String },
     /// Another release has come before its verdict.

@@ -3,7 +3,7 @@
 use super::conditions::{AgentConditions, Condition, rollout_active, synced};
 use super::delivery;
 use super::problem::StatusProblem;
-use super::release_check::{self, MIGRATION_WARNING, revert_command};
+use super::release_check::{self, MIGRATION_WARNING, restore_stable_command};
 use super::report::RolloutReport;
 use crate::input::context::AgentContext;
 use crate::input::deployment::Deployment;
@@ -36,17 +36,17 @@ pub(super) fn unreverted_commits(agent: &AgentContext<'_>, state: &RolloutState)
         return None;
     }
     let log = state.followed.as_ref()?.change_log();
-    let has_failed =
-        |change: &&TrackedChange| matches!(change.state, ChangeState::RolledBack { .. } | ChangeState::Replaced);
-    let commits = Vec::from_iter(log.iter().take_while(has_failed).map(|change| &change.commit));
-    let names = some_of(commits.iter().map(|commit| commit.short()));
-    Some(match commits[..] {
-        [commit] => format!(
-            "the rejected commit {names} is {CONSEQUENCE}; merge its revert, or run `{}`",
-            revert_command(commit)
-        ),
-        _ => format!("the rejected commits {names} are {CONSEQUENCE}; merge or commit their revert"),
-    })
+    let has_failed = |change: &&TrackedChange| {
+        let is_past = matches!(change.state, ChangeState::Past | ChangeState::Replaced);
+        is_past && state.release_of(&change.commit).is_none_or(|release| !release.outcome.went_live())
+    };
+    let commits = Vec::from_iter(log.iter().take_while(has_failed).map(|change| change.commit.short()));
+    let subject = match commits[..] {
+        [commit] => format!("commit {commit} is"),
+        _ => format!("commits {} are", some_of(commits)),
+    };
+    let command = restore_stable_command(agent, state);
+    Some(format!("the rejected {subject} {CONSEQUENCE}; merge the revert, or run `{command}`"))
 }
 
 pub(super) fn conditions(agent: &AgentContext<'_>, next: &Transition, report: &RolloutReport) -> AgentConditions {

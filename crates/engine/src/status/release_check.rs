@@ -126,7 +126,7 @@ fn of_rollout(
     };
     let mut problem = StatusProblem::new(Reason::ReleaseFailed, format!("{finding}; {MAY_BE_OUTAGE}"));
     if let Some(record) = state.followed.as_ref().filter(|record| !record.is_reverted()) {
-        problem.next.extend(revert_advice(&record.unpromoted_commits()));
+        problem.next.extend(revert_advice(agent, &record.unpromoted_commits()));
     }
     Some(if has_new_image(agent, state) { problem.then(MIGRATION_WARNING) } else { problem })
 }
@@ -145,25 +145,25 @@ fn failure(agent: &AgentContext<'_>, check: &ReleaseCheck, why: &str) -> StatusP
         sentences.push(MAY_BE_OUTAGE.to_owned());
     }
     let problem = StatusProblem::new(Reason::ReleaseFailed, sentences.join("; "));
-    match revert_advice(&Vec::from_iter(&check.evidence.suspects)) {
+    match revert_advice(agent, &Vec::from_iter(&check.evidence.suspects)) {
         Some(advice) if check.has_new_sibling_image() => problem.then(advice).then(MIGRATION_WARNING),
         Some(advice) => problem.then(advice),
         None => problem,
     }
 }
 
-/// Git requires `-m 1` for a merge commit, and accepts it for any other.
-pub(super) fn revert_command(commit: &CommitSha) -> String {
-    format!("git revert {} -m 1", commit.short())
+/// The command that gives git the files of stable again. Without `--to`, it would leave stable.
+pub(super) fn restore_stable_command(agent: &AgentContext<'_>, state: &RolloutState) -> String {
+    let to = state.live_releases().next_back().map(|stable| format!(" --to {}", stable.number));
+    format!("serin rollback {}{}", agent.key, to.unwrap_or_default())
 }
 
-fn revert_advice(suspects: &[&CommitSha]) -> Option<String> {
+fn revert_advice(agent: &AgentContext<'_>, suspects: &[&CommitSha]) -> Option<String> {
     let commits = some_of(suspects.iter().map(|commit| commit.short()));
-    match suspects {
-        [] => None,
-        [commit] => {
-            Some(format!("if commit {commits} is the cause, run `{}`, and deploy that", revert_command(commit)))
-        }
-        _ => Some(format!("if one of the commits {commits} is the cause, revert it, and deploy that")),
-    }
+    let suspect = match suspects {
+        [] => return None,
+        [_] => "commit",
+        _ => "one of the commits",
+    };
+    Some(format!("if {suspect} {commits} is the cause, run `serin rollback {}`, and deploy that", agent.key))
 }

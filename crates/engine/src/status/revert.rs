@@ -147,6 +147,7 @@ fn has_commit_to_revert(agent: &AgentContext<'_>, state: &RolloutState, rejected
     let is_in_doubt = rejected.failed_step.map_or(has_several, |step| step.is_shared);
     state.deployed_commit().is_some()
         && !is_in_doubt
+        && state.why_not_reverted(rejected).is_none()
         && state.delivery().is_none_or(|delivery| delivery.overrides.is_none())
         && !revert_paths(&agent.world.agent).is_empty()
         && rejected.removed_by.is_none()

@@ -6,6 +6,7 @@
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use super::releases_of_1::add_releases;
 use super::{FormatError, typed};
 use crate::state::left_revert::LeftRevert;
 use crate::state::recorded::RolloutState;
@@ -16,8 +17,9 @@ use serin_measurement::cases::{StableResult, TestedCases};
 /// Migrates a document of the status branch, which must be an object.
 pub(super) fn migrate_document(document: &mut Value) -> Result<(), FormatError> {
     document["version"] = json!(2);
+    let namespace = document["agent"]["namespace"].as_str().unwrap_or_default().to_owned();
     if let Some(state) = document.get_mut("state") {
-        migrate_state(state)?;
+        migrate_state(state, &namespace)?;
     }
     // Releases up to 0.6.0 stored no verdict. The controller adds one in its first reconcile.
     if let Some(release) = document.pointer_mut("/details/release").and_then(Value::as_object_mut) {
@@ -29,7 +31,7 @@ pub(super) fn migrate_document(document: &mut Value) -> Result<(), FormatError> 
 }
 
 /// Migrates the state in an AgentRollout, or the part of it that the status branch has.
-pub(super) fn migrate_state(state: &mut Value) -> Result<(), FormatError> {
+pub(super) fn migrate_state(state: &mut Value, namespace: &str) -> Result<(), FormatError> {
     if let Some(routing) = state.pointer_mut("/active/routing") {
         migrate_routing(routing)?;
     }
@@ -41,7 +43,7 @@ pub(super) fn migrate_state(state: &mut Value) -> Result<(), FormatError> {
         add_new_image(rejected);
     }
     add_pairwise_results(state);
-    Ok(())
+    add_releases(state, namespace)
 }
 
 /// Format 1 has a short form for each of the first routers.

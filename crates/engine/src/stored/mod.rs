@@ -14,6 +14,7 @@
 
 mod from_0;
 mod from_1;
+mod releases_of_1;
 #[cfg(test)]
 mod tests;
 
@@ -92,7 +93,7 @@ pub fn read_status(status: &Value, agent: &Object) -> Result<RolloutState, Forma
         return typed(status);
     }
     let mut status = status.clone();
-    from_1::migrate_state(&mut status)?;
+    from_1::migrate_state(&mut status, agent.namespace())?;
     let mut state = typed(&status)?;
     from_1::keep_revert_for_person(&mut state, agent);
     Ok(state)

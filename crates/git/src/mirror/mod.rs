@@ -24,6 +24,7 @@ use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 
 use super::access::Access;
+use super::change_search::SearchEnd;
 use super::earlier_versions::earlier_versions;
 use super::last_change::{ChangeLog, paths_changed_since};
 use super::listing::{Endings, LastListing};
@@ -224,20 +225,14 @@ impl Repository for Mirror {
         found.map(|(versions, _)| versions).map_err(|failure| self.read_error(failure))
     }
 
-    async fn last_change(&self, commit: &CommitSha, path: &TreePath) -> Result<Option<LastChange>, RepositoryError> {
-        let (commit, path, log) = (commit.clone(), path.clone(), Arc::clone(&self.change_log));
-        let found = self.read_mirror(move |mirror| log.last_change(mirror, &commit, &path, None)).await?;
-        found.map_err(|failure| self.read_error(failure))
-    }
-
-    async fn last_change_since(
+    async fn last_change_in(
         &self,
         commit: &CommitSha,
-        path: &TreePath,
-        since: &CommitSha,
+        paths: &[TreePath],
+        end: SearchEnd,
     ) -> Result<Option<LastChange>, RepositoryError> {
-        let (commit, path, since, log) = (commit.clone(), path.clone(), since.clone(), Arc::clone(&self.change_log));
-        let found = self.read_mirror(move |mirror| log.last_change(mirror, &commit, &path, Some(&since))).await?;
+        let (commit, paths, log) = (commit.clone(), Arc::<[TreePath]>::from(paths), Arc::clone(&self.change_log));
+        let found = self.read_mirror(move |mirror| log.last_change(mirror, &commit, &paths, &end)).await?;
         found.map_err(|failure| self.read_error(failure))
     }
 

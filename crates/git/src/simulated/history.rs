@@ -1,13 +1,15 @@
 //! The blobs, commits, branches and tags of the simulated remote.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
 use std::sync::Arc;
 
 use imbl::OrdMap;
 use jiff::{SignedDuration, Timestamp};
 use sha2::{Digest, Sha256};
 
-use crate::{Author, NewCommit};
+use crate::change_search::{self, CommitGraph};
+use crate::{Author, LastChange, NewCommit, SearchEnd};
 use serin_base::ids::{BlobId, BranchName, CommitSha, TreePath};
 use serin_base::text::hex;
 
@@ -18,6 +20,8 @@ pub struct LoggedCommit {
     pub sha: CommitSha,
     /// Its parent. `None`: the first commit.
     pub parent: Option<CommitSha>,
+    /// The second parent of a merge.
+    pub merged: Option<CommitSha>,
     pub message: String,
     /// Author and committer.
     pub author: Author,
@@ -26,6 +30,10 @@ pub struct LoggedCommit {
 }
 
 impl LoggedCommit {
+    pub fn parents(&self) -> impl Iterator<Item = &CommitSha> {
+        self.parent.iter().chain(&self.merged)
+    }
+
     /// The first line of the message.
     pub fn subject(&self) -> &str {
         self.message.lines().next().unwrap_or_default()
@@ -81,18 +89,43 @@ impl History {
         self.tags.insert(tag.to_owned(), to.clone());
     }
 
-    /// The commit and its ancestors, newest first.
+    /// The commit and its first parents, newest first.
     pub(super) fn log(&self, from: &CommitSha) -> impl Iterator<Item = Arc<Commit>> {
         std::iter::successors(self.commit(from), |commit| self.commit(commit.logged.parent.as_ref()?))
     }
 
     /// Adds the commit and its ancestors to `fetched`.
     pub(super) fn fetch(&self, from: &CommitSha, fetched: &mut BTreeSet<CommitSha>) {
-        for commit in self.log(from) {
-            if !fetched.insert(commit.logged.sha.clone()) {
-                break;
+        let mut open = vec![from];
+        while let Some(sha) = open.pop() {
+            if let Some(commit) = self.commits.get(sha)
+                && fetched.insert(sha.clone())
+            {
+                open.extend(commit.logged.parents());
             }
         }
+    }
+
+    pub(super) fn contains(&self, tip: &CommitSha, commit: &CommitSha) -> bool {
+        let mut open = vec![tip];
+        let mut merges = BTreeSet::new();
+        while let Some(found) = open.pop().and_then(|sha| self.commits.get(sha)) {
+            let logged = &found.logged;
+            if logged.sha == *commit {
+                return true;
+            }
+            if logged.merged.is_none() || merges.insert(&logged.sha) {
+                open.extend(logged.parents());
+            }
+        }
+        false
+    }
+
+    /// See [`crate::Repository::last_change_in`].
+    pub(super) fn last_change(&self, commit: &CommitSha, paths: &[TreePath], end: SearchEnd) -> Option<LastChange> {
+        let mut search = PathSearch { history: self, paths, since: end.since() };
+        let Ok(found) = change_search::last_change(&mut search, commit, &SearchEnd::FirstCommit);
+        found.map(|found| LastChange::new(found.commit.clone(), found.parents.into_iter().cloned()))
     }
 
     /// The time for the next commit of a person, a minute after the last. Does not depend on the
@@ -104,6 +137,16 @@ impl History {
 
     /// Creates a commit without moving a branch. The same parent and contents give the same id.
     pub(super) fn add(&mut self, parent: Option<&CommitSha>, new: &NewCommit) -> CommitSha {
+        self.add_merge(parent, None, new)
+    }
+
+    /// Like [`Self::add`]. The edits apply to the first parent.
+    pub(super) fn add_merge(
+        &mut self,
+        parent: Option<&CommitSha>,
+        merged: Option<&CommitSha>,
+        new: &NewCommit,
+    ) -> CommitSha {
         let mut tree = parent.and_then(|sha| self.commit(sha)).map(|commit| commit.tree.clone()).unwrap_or_default();
         let mut id = Sha256::new();
         let mut feed = |bytes: &[u8]| {
@@ -113,6 +156,7 @@ impl History {
         // Git stores whole seconds.
         let at = Timestamp::from_second(new.at.as_second()).unwrap_or(Timestamp::UNIX_EPOCH);
         feed(parent.map_or("", CommitSha::as_str).as_bytes());
+        merged.into_iter().for_each(|merged| feed(merged.as_str().as_bytes()));
         feed(new.author.name.as_bytes());
         feed(new.author.email.as_bytes());
         feed(&at.as_second().to_be_bytes());
@@ -136,12 +180,46 @@ impl History {
         let logged = LoggedCommit {
             sha: sha.clone(),
             parent: parent.cloned(),
+            merged: merged.cloned(),
             message: new.message.clone(),
             author: new.author.clone(),
             at,
         };
         self.commits.insert(sha.clone(), Arc::new(Commit { logged, tree }));
         sha
+    }
+}
+
+struct PathSearch<'a> {
+    history: &'a History,
+    paths: &'a [TreePath],
+    since: Option<&'a CommitSha>,
+}
+
+impl<'a> CommitGraph for PathSearch<'a> {
+    type Id = &'a CommitSha;
+    type Error = Infallible;
+
+    fn parents(&mut self, commit: &Self::Id) -> Result<Option<Vec<Self::Id>>, Infallible> {
+        Ok(self.history.commits.get(*commit).map(|commit| commit.logged.parents().collect()))
+    }
+
+    fn differs(&mut self, commit: &Self::Id, parent: &Self::Id) -> Result<bool, Infallible> {
+        let files = |commit: &CommitSha, path: &'a TreePath| {
+            let from_path = self.history.commits[commit].tree.range(path.clone()..);
+            from_path
+                .take_while(|(file, _)| file.as_str().starts_with(path.as_str()))
+                .filter(|(file, _)| path.overlaps(file))
+        };
+        Ok(self.paths.iter().any(|path| files(commit, path).ne(files(parent, path))))
+    }
+
+    fn is_past_end(&mut self, commit: &Self::Id) -> bool {
+        self.since == Some(commit)
+    }
+
+    fn is_ancestor(&mut self, commit: &Self::Id, of: &Self::Id) -> bool {
+        self.history.contains(of, commit)
     }
 }
 

@@ -15,6 +15,7 @@
 
 mod history;
 mod person;
+mod remote;
 mod repository;
 #[cfg(test)]
 mod tests;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::repository::SimulatedRemote;
+use super::remote::SimulatedRemote;
 use crate::{Author, NewCommit};
 use serin_base::ids::{BranchName, CommitSha, TreePath};
 
@@ -87,6 +87,23 @@ impl SimulatedPerson {
             let sha = history.add(Some(&tip), &new);
             history.move_branch(branch, &sha);
             Ok(sha)
+        })
+    }
+
+    /// Pushes a merge of two commits. The `edits` apply to the `first` one.
+    pub fn merge(
+        &self,
+        branch: &BranchName,
+        first: &CommitSha,
+        second: &CommitSha,
+        edits: BTreeMap<TreePath, Option<Vec<u8>>>,
+    ) -> CommitSha {
+        self.remote.push(|history| {
+            let message = format!("Merge commit '{}'", second.short());
+            let new = NewCommit { message, author: self.author.clone(), at: history.next_time(), edits };
+            let sha = history.add_merge(Some(first), Some(second), &new);
+            history.move_branch(branch, &sha);
+            sha
         })
     }
 

@@ -12,10 +12,11 @@ use parking_lot::{Mutex, MutexGuard};
 
 use super::history::{Commit, History, LoggedCommit};
 use super::person::SimulatedPerson;
+use super::remote::{ServerState, SimulatedRemote};
 use crate::commit::trailer_of;
 use crate::{
     Author, FileVersion, FileVersions, LastChange, NewCommit, Proposal, ProposedCommit, Publication, PublishOutcome,
-    Repository, RepositoryError, Revision, Snapshot,
+    Repository, RepositoryError, Revision, SearchEnd, Snapshot,
 };
 use serin_base::commit::CommitInfo;
 use serin_base::ids::{BlobId, BranchName, CommitSha, TreePath};
@@ -139,7 +140,27 @@ impl SimulatedRepository {
         self.remote.state().history.tip(branch)
     }
 
-    /// The commits of a branch, newest first. Empty if the branch does not exist.
+    /// A commit and all of its ancestors, each before its parents.
+    pub fn ancestors(&self, commit: &CommitSha) -> Vec<LoggedCommit> {
+        let state = self.remote.state();
+        let mut found = Vec::new();
+        let mut listed = BTreeSet::new();
+        let mut open = Vec::from_iter(state.history.commit(commit));
+        while let Some(next) = open.last().cloned() {
+            match next.logged.parents().find(|parent| !listed.contains(*parent)) {
+                Some(parent) => open.extend(state.history.commit(parent)),
+                None => {
+                    open.pop();
+                    listed.insert(next.logged.sha.clone());
+                    found.push(next.logged.clone());
+                }
+            }
+        }
+        found.reverse();
+        found
+    }
+
+    /// The first parents of a branch, newest first. Empty if the branch does not exist.
     pub fn log(&self, branch: &BranchName) -> Vec<LoggedCommit> {
         let state = self.remote.state();
         let Some(tip) = state.history.tip(branch) else { return Vec::new() };
@@ -200,7 +221,7 @@ impl SimulatedRepository {
         rival.write(branch, &format!("rival/{count}"), "first\n");
     }
 
-    fn reachable(&self) -> Result<MutexGuard<'_, State>, RepositoryError> {
+    fn reachable(&self) -> Result<MutexGuard<'_, ServerState>, RepositoryError> {
         let state = self.remote.state();
         if state.down {
             return Err(RepositoryError::Unreachable { address: self.address(), why: "connection refused".to_owned() });
@@ -241,7 +262,7 @@ impl SimulatedRepository {
     }
 
     /// A fetched commit can be read without the remote.
-    fn reachable_unless_here(&self) -> Result<MutexGuard<'_, State>, RepositoryError> {
+    fn reachable_unless_here(&self) -> Result<MutexGuard<'_, ServerState>, RepositoryError> {
         if let Revision::Commit(sha) = &self.local.revision
             && self.local.fetched.lock().commits.contains(sha)
         {
@@ -299,9 +320,7 @@ impl SimulatedRepository {
     fn contains_now(&self, tip: &CommitSha, commit: &CommitSha) -> bool {
         let state = self.remote.state();
         let fetched = self.local.fetched.lock();
-        fetched.commits.contains(tip)
-            && fetched.commits.contains(commit)
-            && state.history.log(tip).any(|ancestor| ancestor.logged.sha == *commit)
+        fetched.commits.contains(tip) && fetched.commits.contains(commit) && state.history.contains(tip, commit)
     }
 
     fn publish_now(&self, publication: &Publication) -> Result<PublishOutcome, RepositoryError> {
@@ -321,7 +340,7 @@ impl SimulatedRepository {
         }
         let Some(new) = ids.last().cloned() else { return Ok(PublishOutcome::Published(ids)) };
         // An earlier push of the same commits may have arrived.
-        let has_arrived = now.as_ref().is_some_and(|now| state.history.log(now).any(|c| c.logged.sha == new));
+        let has_arrived = now.as_ref().is_some_and(|now| state.history.contains(now, &new));
         if !has_arrived {
             if now != *expected_tip {
                 if let Some(now) = &now {
@@ -405,22 +424,14 @@ impl Repository for SimulatedRepository {
         Ok(paths.iter().map(versions).collect())
     }
 
-    async fn last_change(&self, commit: &CommitSha, path: &TreePath) -> Result<Option<LastChange>, RepositoryError> {
+    async fn last_change_in(
+        &self,
+        commit: &CommitSha,
+        paths: &[TreePath],
+        end: SearchEnd,
+    ) -> Result<Option<LastChange>, RepositoryError> {
         self.check_fetched(commit)?;
-        let state = self.remote.state();
-        let mut log = state.history.log(commit).peekable();
-        while let Some(commit) = log.next() {
-            let files = |of: &Commit| -> Vec<(TreePath, BlobId)> {
-                let from_path =
-                    of.tree.range(path.clone()..).take_while(|(it, _)| it.as_str().starts_with(path.as_str()));
-                from_path.filter(|(it, _)| path.overlaps(it)).map(|(it, blob)| (it.clone(), blob.clone())).collect()
-            };
-            if log.peek().is_none_or(|parent| files(parent) != files(&commit)) {
-                let LoggedCommit { sha, parent, .. } = &commit.logged;
-                return Ok(Some(LastChange { commit: sha.clone(), parent: parent.clone() }));
-            }
-        }
-        Ok(None)
+        Ok(self.remote.state().history.last_change(commit, paths, end))
     }
 
     async fn paths_changed_since(&self, commit: &CommitSha, since: &CommitSha) -> Option<Vec<TreePath>> {
@@ -428,7 +439,8 @@ impl Repository for SimulatedRepository {
         let mut paths = Vec::new();
         let mut commit = commit.clone();
         while commit != *since {
-            let parent = self.remote.state().history.commit(&commit)?.logged.parent.clone()?;
+            let logged = self.remote.state().history.commit(&commit)?.logged.clone();
+            let parent = logged.parent.filter(|_| logged.merged.is_none())?;
             paths.extend(self.edits_between(&parent, &commit).into_keys());
             commit = parent;
         }
@@ -483,7 +495,7 @@ impl Repository for SimulatedRepository {
         let tip =
             self.call(&GitCall::FetchBranch(branch.clone()), |_| self.fetch_branch_now(branch, &GitFault::None))?;
         let Some(found) = tip.and_then(|tip| self.remote.state().history.commit(&tip)) else { return Ok(None) };
-        let LoggedCommit { sha: id, parent: base, message, author, at } = found.logged.clone();
+        let LoggedCommit { sha: id, parent: base, message, author, at, .. } = found.logged.clone();
         let edits = base.as_ref().map(|base| self.edits_between(base, &id)).unwrap_or_default();
         Ok(Some(ProposedCommit { id, base, commit: NewCommit { message, author, at, edits }, is_verified: true }))
     }
@@ -541,48 +553,6 @@ impl LocalState {
 impl fmt::Debug for LocalState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("LocalState").field("revision", &self.revision).finish_non_exhaustive()
-    }
-}
-
-/// The remote. Clones are the same remote.
-#[derive(Clone, Debug)]
-pub(super) struct SimulatedRemote {
-    address: Arc<str>,
-    shared: Arc<Mutex<State>>,
-}
-
-#[derive(Debug, Default)]
-struct State {
-    history: History,
-    refusal: Option<String>,
-    guarded: BTreeSet<TreePath>,
-    protected: Option<BranchName>,
-    down: bool,
-    max_changes: Option<usize>,
-    readers: Vec<mpsc::Sender<()>>,
-}
-
-impl State {
-    /// Notifies the streams of [`Repository::changes`], and removes closed ones.
-    fn wake(&mut self) {
-        self.readers.retain_mut(|reader| match reader.try_send(()) {
-            Ok(()) => true,
-            Err(error) => error.is_full(),
-        });
-    }
-}
-
-impl SimulatedRemote {
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.shared.lock()
-    }
-
-    /// A push by a person.
-    pub(super) fn push<T>(&self, change: impl FnOnce(&mut History) -> T) -> T {
-        let mut state = self.state();
-        let result = change(&mut state.history);
-        state.wake();
-        result
     }
 }
 

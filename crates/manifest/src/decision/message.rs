@@ -3,7 +3,7 @@
 use serin_api::PromptPackRef;
 use serin_api::Version;
 use serin_base::commit::message::CommitMessage;
-use serin_base::ids::{AgentKey, ClusterName};
+use serin_base::ids::{AgentKey, ClusterName, CommitSha};
 use serin_base::text::without_ci_directives;
 
 use super::by_hand::{ManualEdit, ManualOutcome, Progress};
@@ -103,6 +103,22 @@ pub fn publish_message(title: &str, agents: &[AgentKey], reason: Option<&str>) -
     let trailers = agents.iter().map(|agent| ("Rollout-Agent", agent.as_str()));
     let trailers = trailers.chain([("Rollout-Outcome", "published"), ("Rollout-Candidate", title)]);
     with_reason(CommitMessage::new(&format!("publish {title}")), reason).trailers(&trailers.collect::<Vec<_>>())
+}
+
+/// The commit message of `serin rollback`. The files are those of a `commit` of the `release`.
+pub fn rollback_message(
+    agent: &AgentKey,
+    release: u64,
+    title: &str,
+    commit: &CommitSha,
+    reason: Option<&str>,
+) -> String {
+    let message = CommitMessage::with_detail(&format!("roll back {agent} to release {release}"), title);
+    let message =
+        with_reason(message, reason).paragraph(&format!("This restores the app's files from commit {commit}."));
+    let agent = agent.to_string();
+    let trailers = [("Rollout-Agent", agent.as_str()), ("Rollout-Outcome", "restored"), ("Rollout-Candidate", title)];
+    without_ci_directives(&message.trailers(&trailers))
 }
 
 fn with_reason(message: CommitMessage, reason: Option<&str>) -> CommitMessage {

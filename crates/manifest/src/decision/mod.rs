@@ -39,7 +39,7 @@ use serin_measurement::summary::MetricSummary;
 
 pub use annotate::annotate;
 pub use edit::Blocked;
-pub use message::{commit_message, publish_message};
+pub use message::{commit_message, publish_message, rollback_message};
 pub use plan::{Planned, PlannedObject, plan, plan_object};
 pub use plan::{any_decision, edited_agent};
 pub use promote::{possible_outcomes, steps_and_routing, version_fields};

@@ -21,6 +21,13 @@ impl From<AgentServer> for AgentAddress {
     }
 }
 
+/// Without credentials and the query, which can have a key.
+impl std::fmt::Display for AgentAddress {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}{}", self.server.url.origin().ascii_serialization(), self.server.url.path())
+    }
+}
+
 impl AgentAddress {
     pub fn parse(url: &str) -> Result<Self, String> {
         let of_socket = url.strip_prefix("ws").filter(|rest| rest.starts_with("://") || rest.starts_with("s://"));

@@ -62,7 +62,12 @@ pub(super) async fn hold(
     if request.query.compares_responses {
         // Without known failures, this run only records what a good release does.
         let remembered = request.remembered.clone().filter(|_| request.known_failures.is_some());
-        finished.tries.lock().compare_responses(ResponseRules { waived: request.waived.losses.clone(), remembered });
+        let waived = request.waived.losses.clone();
+        finished.tries.lock().compare_responses(ResponseRules {
+            waived,
+            kept_parts: request.kept_parts.clone(),
+            remembered,
+        });
     }
     let mut observed = run_cases(&cases, runner, target, request, finished, limits).await?;
     let mut names = finished.tries.lock().unpassed_names();

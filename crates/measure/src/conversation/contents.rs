@@ -7,8 +7,10 @@ use serde_json::{Map, Value, json};
 use super::approvals::{ADK_REQUEST, ApprovalRequests};
 use super::events::{CALL_FIELDS, StreamEvent, called_tools, types_of};
 use super::reasoning::is_reasoning;
+use serin_api::analysis::conversation::ToolCall;
 use serin_api::analysis::conversation::{Answer, TestTurn, TextReading};
 use serin_api::analysis::responses::{PartKind, ResponsePart, ResponseTraits};
+use serin_base::text::words_of;
 
 /// The text of a turn that only asks for approval, because an empty answer would fail.
 pub(super) const AWAITS_APPROVAL: &str = "(waits for approval)";
@@ -61,6 +63,7 @@ pub(super) struct ContentsReader {
     traits: ResponseTraits,
     has_stop_reason: bool,
     approvals: ApprovalRequests,
+    calls: Vec<ToolCall>,
 }
 
 impl ContentsReader {
@@ -75,7 +78,7 @@ impl ContentsReader {
         for kind in event.types().filter(|kind| *kind != "message") {
             add_part(&mut self.traits, PartKind::Event, kind);
         }
-        self.add_tools(&event.called_tools());
+        self.add_calls(event.called_tools());
         self.walk(&event.with_name(), PartKind::List);
         // AG-UI has the result of a tool as JSON in a string.
         if event.is(&["TOOL_CALL_RESULT"])
@@ -92,7 +95,7 @@ impl ContentsReader {
         for (name, _) in body.as_object().into_iter().flatten().filter(|(_, value)| is_scalar_or_object(value)) {
             add_part(&mut self.traits, PartKind::Field, name);
         }
-        self.add_tools(&called_tools(body));
+        self.add_calls(called_tools(body));
         self.walk(body, PartKind::List);
     }
 
@@ -110,11 +113,26 @@ impl ContentsReader {
             AWAITS_APPROVAL.clone_into(&mut answer.text);
             answer.reading = TextReading::Clear;
         }
-        Answer { traits: self.traits, has_stop_reason: self.has_stop_reason, ..answer }
+        Answer { noticed_calls: self.calls, traits: self.traits, has_stop_reason: self.has_stop_reason, ..answer }
     }
 
     pub(super) fn has_approval_request(&self) -> bool {
         self.approvals.has_any()
+    }
+
+    /// A stream can name a call before its arguments, and again with its result.
+    pub(super) fn add_calls(&mut self, calls: Vec<ToolCall>) {
+        for call in calls {
+            self.add_tools(std::slice::from_ref(&call.name));
+            let is_same = |known: &&mut ToolCall| {
+                known.name == call.name && (**known == call || known.arguments.is_none() || call.arguments.is_none())
+            };
+            let has_room = self.calls.len() < MAX_OF_KIND;
+            match self.calls.iter_mut().find(is_same) {
+                Some(known) => known.arguments = known.arguments.take().or(call.arguments),
+                None => self.calls.extend(has_room.then_some(call)),
+            }
+        }
     }
 
     fn add_tools(&mut self, names: &[String]) {
@@ -195,15 +213,5 @@ fn is_scalar_or_object(value: &Value) -> bool {
 
 /// Whether a name such as `validationErrors` has one of the [`DIAGNOSTIC_WORDS`].
 fn is_diagnostic(name: &str) -> bool {
-    let mut spaced = String::new();
-    let mut follows_lowercase = false;
-    for letter in name.chars() {
-        if follows_lowercase && letter.is_uppercase() {
-            spaced.push(' ');
-        }
-        follows_lowercase = letter.is_lowercase();
-        spaced.push(letter.to_ascii_lowercase());
-    }
-    let mut words = spaced.split(|letter: char| !letter.is_ascii_alphabetic());
-    words.any(|word| DIAGNOSTIC_WORDS.contains(&word.strip_suffix('s').unwrap_or(word)))
+    words_of(name).iter().any(|word| DIAGNOSTIC_WORDS.contains(&word.as_str()))
 }

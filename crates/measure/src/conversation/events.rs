@@ -123,9 +123,9 @@ impl StreamEvent {
         self.types().map(str::to_lowercase).any(|kind| words.iter().any(|word| kind.contains(word)))
     }
 
-    /// The names of the tools that it shows a call of.
-    pub(super) fn called_tools(&self) -> Vec<String> {
-        if self.is_about_tool() { names_of_calls(&self.data) } else { called_tools(&self.data) }
+    /// The tool calls that it shows.
+    pub(super) fn called_tools(&self) -> Vec<ToolCall> {
+        if self.is_about_tool() { calls_in(&self.data) } else { called_tools(&self.data) }
     }
 
     /// A stream has the status 200 before its work is done, so it reports an error in an event. An
@@ -165,26 +165,26 @@ pub(super) fn is_about_tool(kind: &str) -> bool {
     ["tool", "function_call", "functioncall", "functionresponse", "mcp_call"].iter().any(|word| kind.contains(word))
 }
 
-/// The names of the tools that a document shows a call of, as far as common formats tell.
-pub(super) fn called_tools(document: &Value) -> Vec<String> {
+/// The tool calls that a document shows, as far as common formats tell.
+pub(super) fn called_tools(document: &Value) -> Vec<ToolCall> {
     let in_field = |(key, value): (&String, &Value)| {
-        if CALL_FIELDS.contains(&key.as_str()) { names_of_calls(value) } else { called_tools(value) }
+        if CALL_FIELDS.contains(&key.as_str()) { calls_in(value) } else { called_tools(value) }
     };
     match document {
-        Value::Object(_) if types_of(document).any(is_about_tool) => names_of_calls(document),
+        Value::Object(_) if types_of(document).any(is_about_tool) => calls_in(document),
         Value::Object(fields) => fields.iter().flat_map(in_field).collect(),
         Value::Array(items) => items.iter().flat_map(called_tools).collect(),
         _ => Vec::new(),
     }
 }
 
-/// The names in a call or in a list of calls. An event can wrap its call in `data`.
-fn names_of_calls(calls: &Value) -> Vec<String> {
+/// A call or a list of calls. An event can wrap its call in `data`.
+fn calls_in(calls: &Value) -> Vec<ToolCall> {
     if let Value::Array(calls) = calls {
-        return calls.iter().flat_map(names_of_calls).collect();
+        return calls.iter().flat_map(calls_in).collect();
     }
     let call = ToolCall::read(calls).or_else(|| ToolCall::read(&calls["data"]));
-    Vec::from_iter(call.map(|call| call.name))
+    Vec::from_iter(call)
 }
 
 fn is_end_marker(text: &str) -> bool {

@@ -456,6 +456,7 @@ fn masked(agent: &dyn Respondent, answers: &[Answer]) -> Vec<Answer> {
         answer.text = agent.mask(&answer.text);
         answer.unshown.text = String::new();
         mask_calls(&mut answer.tool_calls);
+        mask_calls(&mut answer.noticed_calls);
         for exchange in &mut answer.exchanges {
             exchange.message = agent.mask(&exchange.message);
             exchange.text = agent.mask(&exchange.text);

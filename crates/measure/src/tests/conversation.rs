@@ -117,6 +117,7 @@ impl Agent {
                 judge: None,
                 known_failures: None,
                 waived: serin_api::waiver::WaivedTests::default(),
+                kept_parts: None,
                 remembered: None,
                 draws: None,
                 verdict: None,

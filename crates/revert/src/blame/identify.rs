@@ -12,7 +12,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use super::edits::{CommitEdit, EditPlace, FileChange, PathCommit, edits_in};
+use super::edits::{CommitEdit, EditPlace, FileChange, PathCommit, edits_between, edits_in};
 use super::inputs::AppInputs;
 use super::undo::undo;
 use super::words::LiveChange;
@@ -57,6 +57,20 @@ pub struct GuiltyCommits {
     /// Whether only their place in the history links them to the version.
     pub is_inferred: bool,
     pub succession: Succession,
+}
+
+impl GuiltyCommits {
+    /// A failed value that their revert would not return to that of the last good release. `good`
+    /// has the changes from that release to the failed one.
+    pub fn unrestored_value(&self, good: &PathCommit) -> Option<&EditPlace> {
+        let is_unrestored = |place: &&EditPlace| {
+            let file = &place.file;
+            let Some((own, since_good)) = self.files.get(file).zip(good.files.as_ref()) else { return false };
+            let good_text = since_good.get(file).map_or(&own.after, |change| &change.before);
+            edits_between(file, good_text, &own.before).iter().any(|edit| edit.place == **place)
+        };
+        self.evidence.iter().map(|edit| &edit.place).find(is_unrestored)
+    }
 }
 
 /// What several guilty commits have to do with each other.

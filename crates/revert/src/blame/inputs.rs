@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use super::edits::{CommitEdit, documents};
+use super::edits::{CommitEdit, documents, is_documentation};
 use super::files::{is_never_deployed, is_own_source, is_source, may_be_deployed, tested_chart};
 use crate::render::resolve;
 use serin_base::ids::TreePath;
@@ -19,6 +19,17 @@ pub enum FileRole {
     OfOtherApp,
     /// No chart or kustomization of the app reads it, and no tool applies such a file.
     Unread,
+}
+
+/// Whether a change of a file can reach the pods of an app, also through an image that is built
+/// from it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum FileReach {
+    /// It is documentation, or only for development.
+    Never,
+    /// It belongs to another app.
+    Unlikely,
+    Possible,
 }
 
 #[derive(Default)]
@@ -58,13 +69,30 @@ impl AppInputs {
         if !is_source(file) {
             return FileRole::Unread;
         }
-        // Without a chart of its own, the app may be rendered from any chart.
-        let is_in_other_chart = !self.own_charts.is_empty() && !is_in(&self.own_charts) && is_in(&self.other_charts);
-        if self.is_complete || is_in_other_chart || !may_be_deployed(file) {
+        if self.is_complete || self.is_in_other_chart(file) || !may_be_deployed(file) {
             FileRole::OfOtherApp
         } else {
             FileRole::Possible
         }
+    }
+
+    /// `of_other_apps` has the `revertPaths` of all agents.
+    pub fn reach(&self, file: &TreePath, of_other_apps: &[TreePath]) -> FileReach {
+        if self.role(file) == FileRole::Input {
+            FileReach::Possible
+        } else if !may_be_deployed(file) || is_documentation(file) {
+            FileReach::Never
+        } else if self.is_in_other_chart(file) || of_other_apps.iter().any(|path| path.overlaps(file)) {
+            FileReach::Unlikely
+        } else {
+            FileReach::Possible
+        }
+    }
+
+    /// Without a chart of its own, the app may be rendered from any chart.
+    fn is_in_other_chart(&self, file: &TreePath) -> bool {
+        let is_in = |charts: &BTreeSet<TreePath>| charts.iter().any(|chart| chart.overlaps(file));
+        !self.own_charts.is_empty() && !is_in(&self.own_charts) && is_in(&self.other_charts)
     }
 
     /// Whether an `edit` has no effect. A plugin can decrypt a file that nothing else names.

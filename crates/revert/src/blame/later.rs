@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::edits::{CommitEdit, PathCommit, edits_between};
+use super::edits::{CommitEdit, PathCommit, edits_between, edits_in};
 use super::identify::{GuiltyCommits, PathHistory, Succession};
 use super::words::LiveChange;
 use serin_base::ids::{AgentKey, CommitSha};
@@ -72,6 +72,17 @@ impl PathHistory {
     pub fn is_reverted(&self, commit: &CommitSha) -> bool {
         let Some(age) = self.commits.iter().position(|known| known.commit == *commit) else { return false };
         self.commits[..age].iter().any(|later| later.undoes(&self.commits[age]))
+    }
+
+    /// The last commit of stable whose values the `guilty` commits restore.
+    pub fn taken_back_by(&self, guilty: &GuiltyCommits) -> Option<&CommitSha> {
+        let edits = edits_in(&guilty.files);
+        let is_taken_back = |earlier: &&PathCommit| {
+            let own = earlier.edits();
+            own.iter().all(|edit| edit.is_undone_by(&edits))
+                && own.iter().any(|edit| guilty.evidence.iter().any(|shown| shown.place == edit.place))
+        };
+        self.commits.iter().skip(self.possible.end).find(is_taken_back).map(|earlier| &earlier.commit)
     }
 
     /// Whether a `commit` sets the same values as an `earlier` one, and no others.

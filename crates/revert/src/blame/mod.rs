@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `commits`, `input_search` | read the changes of a commit, and what the app is rendered from. The other files are pure |
 //! | `edits` | the changed values in a file |
+//! | `merges` | turns a history with merges into a line of commits |
 //! | `files` | the files that are generated, or not deployed |
 //! | `inputs` | whether the app reads a file |
 //! | `words` | whether an edit shows in the pods |
@@ -27,6 +28,7 @@ mod identify;
 mod input_search;
 mod inputs;
 mod later;
+mod merges;
 mod names;
 mod overrides;
 #[cfg(test)]
@@ -41,6 +43,7 @@ pub use explain::{BlamedCause, OutsideChanges, RivalRules, Suspects};
 pub use files::may_define_names;
 pub use identify::{GuiltyCommits, PathHistory, Succession};
 pub use input_search::InputSearch;
-pub use inputs::{AppInputs, FileRole};
+pub use inputs::{AppInputs, FileReach, FileRole};
 pub use later::cites_rollback;
+pub use merges::rebase;
 pub use words::LiveChange;

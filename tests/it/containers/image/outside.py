@@ -224,7 +224,7 @@ class Handler(BaseHTTPRequestHandler):
         """Answers as an OpenAI-compatible server, with what it was asked with.
 
         The model `broken` fails. The message `wait 7` takes 7 seconds, and a stream waits in its middle.
-        The answer to `echo TEXT` ends with that text. `max_tokens` counts characters.
+        The answer to `echo TEXT` ends with that text. Tokens are characters.
         """
         askers[chat.get("user")] = self.client_address[0]
         prompt = next((message["content"] for message in chat["messages"] if message["role"] == "system"), "")
@@ -254,7 +254,8 @@ class Handler(BaseHTTPRequestHandler):
         if not chat.get("stream"):
             time.sleep(seconds)
             text = question[: chat.get("max_tokens")]
-            self.answer(200, completion("message", text, "stop" if text == question else "length"))
+            usage = {"prompt_tokens": len(prompt), "completion_tokens": len(text)}
+            self.answer(200, completion("message", text, "stop" if text == question else "length") | {"usage": usage})
             return
         self.send_response(200)
         self.send_header("Content-Type", "text/event-stream")

@@ -5,6 +5,7 @@ mod faults;
 #[path = "../../../it/fault_search/trial.rs"]
 mod trial;
 
+mod histories;
 mod liveness;
 mod outages;
 mod reverts;

@@ -9,6 +9,7 @@ use super::*;
 use crate::advice::{Suggestions, first_lines};
 use crate::wait::{wait_in_cluster, wait_in_git};
 use serin::cli::exit::ExitStatus;
+use serin::cli::wait::exit_status;
 use serin_controller::ui::page::{AgentDetails, AgentPage, PageFrame};
 use serin_engine::status::verdict::{VerdictCause, VerdictState};
 use serin_report::release_result::recent_commits;
@@ -41,8 +42,8 @@ enum SearchTool {
     Pipeline,
 }
 
-struct VerdictSearch {
-    trial: Trial,
+pub(super) struct VerdictSearch {
+    pub(super) trial: Trial,
     app: AppTest,
     tool: SearchTool,
     manifest: String,
@@ -56,17 +57,17 @@ struct VerdictSearch {
     causes: BTreeSet<VerdictCause>,
 }
 
-fn agent() -> AgentKey {
+pub(super) fn agent() -> AgentKey {
     AgentKey::new("prod", "agent")
 }
 
 /// The image of the agent's own workload.
-fn image_in(manifests: &str) -> &str {
+pub(super) fn image_in(manifests: &str) -> &str {
     manifests.split_once(" # by hand").unwrap().0.rsplit(' ').next().unwrap()
 }
 
 impl VerdictSearch {
-    fn new(seed: u64) -> Self {
+    pub(super) fn new(seed: u64) -> Self {
         let mut app = if seed.is_multiple_of(2) { AppTest::followed() } else { AppTest::in_place("Deployment") };
         let tool = if seed % 8 < 6 { SearchTool::ArgoCd } else { SearchTool::Pipeline };
         match tool {
@@ -91,7 +92,7 @@ impl VerdictSearch {
         }
     }
 
-    fn with<T>(&mut self, act: impl FnOnce(&mut AppTest) -> T) -> T {
+    pub(super) fn with<T>(&mut self, act: impl FnOnce(&mut AppTest) -> T) -> T {
         std::mem::swap(&mut self.trial.simulation, &mut self.app.test.0);
         let result = act(&mut self.app);
         self.app.test.follow();
@@ -110,7 +111,7 @@ impl VerdictSearch {
         self.push(APP, &manifests.replace(&old, &format!("bot:{tag} # by hand")), tag);
     }
 
-    fn deploy(&mut self) -> Result<(), String> {
+    pub(super) fn deploy(&mut self) -> Result<(), String> {
         let tool = self.tool;
         let commit = self.with(|app| {
             app.apply();
@@ -171,12 +172,11 @@ impl VerdictSearch {
         self.run_for(SignedDuration::from_mins(15))?;
         let (commits, tip) = self.with(|app| (recent_commits(&app.test.live_agent().unwrap()), app.tip()));
         let simulation = &self.trial.simulation;
-        let last = commits[0].commit.clone();
         // The wait in git is not about the commit with which the agent has joined.
-        let of_paths = commits[..commits.len() - 1].iter().map(|entry| (&entry.commit, &entry.commit));
-        for (change, commit) in of_paths.chain([(&last, &tip)]) {
+        let of_paths = commits[..commits.len() - 1].iter().map(|entry| &entry.commit);
+        for commit in of_paths.chain([&tip]) {
             let in_git = wait_in_git(simulation, &agent(), None, commit);
-            let in_cluster = wait_in_cluster(simulation, &agent(), change, commit).ok_or("the result is unknown")?;
+            let in_cluster = wait_in_cluster(simulation, &agent(), commit);
             if in_git.status != exit_status(&in_cluster) || *commit == tip && in_git.status != Some(ExitStatus::Ok) {
                 return Err(format!(
                     "for {}, git has {}, and the cluster {in_cluster:?}",
@@ -214,6 +214,8 @@ impl VerdictSearch {
             || page.contains("--accept") != lines.contains("--accept")
         {
             "the page differs from the status"
+        } else if view.status.steps_after_rejection().iter().any(|step| !page.contains(&step.what[1..])) {
+            "the page lacks a next step"
         } else if verdict.state == VerdictState::NotApplied && lines.contains("serin retry") {
             "the status offers a command for an older release"
         } else if lines.lines().any(|line| line.chars().count() > 160) {
@@ -232,44 +234,35 @@ impl VerdictSearch {
         let has_new_status = std::mem::replace(&mut self.status_tip, status_tip) != self.status_tip;
         let changes = |index: usize, file| {
             let edits = |parent| simulation.repository.edits_between(parent, &log[index].sha);
-            log[index].parent.as_ref().is_none_or(|parent| edits(parent).contains_key(&TreePath::new(file)))
+            log[index].parents().all(|parent| edits(parent).contains_key(&TreePath::new(file)))
         };
         let mut passed = Vec::new();
         for index in (0..AWAITED).filter(|index| changes(*index, APP) || changes(*index, SHARED)) {
             let commit = &log[index].sha;
-            let change = (index..log.len()).find(|index| changes(*index, APP)).map(|index| &log[index].sha).unwrap();
-            let in_cluster = wait_in_cluster(simulation, &agent(), change, commit);
-            if in_cluster.as_ref().and_then(exit_status) == Some(ExitStatus::Ok) {
+            let in_cluster = wait_in_cluster(simulation, &agent(), commit);
+            if exit_status(&in_cluster) == Some(ExitStatus::Ok) {
                 if is_refused {
                     return Err(format!("{} passes while the manifest is refused", commit.short()));
                 }
                 passed.push((index, format!("{in_cluster:?}")));
             }
             let in_git = has_new_status.then(|| wait_in_git(simulation, &agent(), None, commit));
-            if let Some(wait) = in_git.filter(|wait| wait.status == Some(ExitStatus::Ok) && !wait.is_unknown) {
+            if let Some(wait) = in_git.filter(|wait| wait.status == Some(ExitStatus::Ok)) {
                 passed.push((index, wait.output));
             }
         }
         for (index, output) in passed {
-            let with_commit = Vec::from_iter(log[..=index].iter().filter(|later| self.deployed.contains(&later.sha)));
-            let images = self.with(|app| {
-                Vec::from_iter(with_commit.iter().map(|later| image_in(&app.rendered(&later.sha)).to_owned()))
-            });
+            let has_commit =
+                |later: &CommitSha| self.trial.simulation.repository.ancestors(later).contains(&log[index]);
+            let with_commit = Vec::from_iter(self.deployed.iter().filter(|later| has_commit(later)).cloned());
+            let images = self
+                .with(|app| Vec::from_iter(with_commit.iter().map(|later| image_in(&app.rendered(later)).to_owned())));
             let changes_nothing = output.contains("changes no pods") && !images.is_empty();
             if !changes_nothing && !images.iter().any(|image| !image.contains("rude") && self.served.contains(image)) {
                 return Err(format!("{} passes with {output}, but its images are {images:?}", log[index].sha.short()));
             }
         }
         Ok(())
-    }
-}
-
-fn exit_status(result: &ChangeResult) -> Option<ExitStatus> {
-    match result {
-        ChangeResult::Pending(_) => None,
-        ChangeResult::Live(_) | ChangeResult::WasLive(_) => Some(ExitStatus::Ok),
-        ChangeResult::Replaced => Some(ExitStatus::Replaced),
-        ChangeResult::Failed(_) | ChangeResult::Kept(_) | ChangeResult::NotApplied(_) => Some(ExitStatus::Findings),
     }
 }
 

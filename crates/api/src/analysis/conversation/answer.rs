@@ -24,6 +24,8 @@ pub struct Answer {
     pub latency: Duration,
     /// The tools that the agent has called, in order. Empty if the protocol does not show them.
     pub tool_calls: Vec<ToolCall>,
+    /// With `compareResponses`, the calls that the response seems to show. Only for people.
+    pub noticed_calls: Vec<ToolCall>,
     /// The `toolCallsPath` that would select calls in the response, if the turn searches for one.
     pub path_of_calls: Option<String>,
     pub tokens: TokenCounts,

@@ -49,7 +49,11 @@ impl Daemon {
 impl SourcesReader for Daemon {
     async fn report(&self) -> SourcesReport {
         let sources = self.sources_of_leader().await.unwrap_or_else(|| self.controller.sources_status()).sources;
-        SourcesReport { warnings: sources.iter().flat_map(SourceStatus::warnings).collect(), sources, outdated: None }
+        SourcesReport {
+            warnings: sources.iter().flat_map(SourceStatus::warnings).collect(),
+            sources,
+            ..SourcesReport::default()
+        }
     }
 
     fn histories(&self, agent: &AgentKey) -> Vec<RolloutHistory> {

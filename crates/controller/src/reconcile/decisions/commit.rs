@@ -88,6 +88,13 @@ impl EditedFiles<'_> {
         let Some(file) = manifests.get(&decision.edited_key()).filter(|_| is_valid).map(|it| &it.file) else {
             return void(format!("the manifest of {} was deleted or is invalid", decision.agent));
         };
+        if matches!(decision.outcome, Outcome::Reverted(_))
+            && let Some(state) = self.state_of(&decision.agent).await?
+            && let Some(rejected) = decision.rollout.as_ref().and_then(|rollout| state.rejection_by(rollout))
+            && let Some(why) = state.why_not_reverted(rejected)
+        {
+            return blocked(why);
+        }
         let reveals_base = decision.outcome == Outcome::FollowsBase;
         let content = self.plan_content(decision).await?;
         if let Some(why) = content.superseded() {

@@ -17,7 +17,6 @@ use serin_base::ids::{AgentKey, CommitSha, TreePath};
 use serin_base::object::{Kind, Object, ObjectKey};
 use serin_base::text::some_of;
 use serin_engine::input::git::FailureSource;
-use serin_engine::state::recorded::RolloutState;
 use serin_engine::status::release_check::MIGRATION_WARNING;
 use serin_engine::status::revert::{DEPLOYMENT_HAS, has_rejected_version, override_advice};
 use serin_git::RepositoryError;
@@ -88,6 +87,9 @@ impl EditedFiles<'_> {
         let Some((record, rejected)) = record.zip(state.rejection(&digest)) else {
             return Ok(RevertAttempt { found: FailureSource::Unknown, result: Ok(FollowedRevert::default()) });
         };
+        if let Some(why) = state.why_not_reverted(rejected) {
+            return refused(FailureSource::Commits(Vec::from_iter(record.commit().cloned())), why);
+        }
         let scope = RevertScope { state: &state, record, rejected };
         let base = match scope.base().map(|release| state.version_of(release)) {
             None => &stable,
@@ -122,7 +124,7 @@ impl EditedFiles<'_> {
         let cause = match search.run().await? {
             Ok(cause) => cause,
             Err(_) if has_returned => {
-                let why = returned_without_commit(&rejected.candidate.title, &stable, &state, &agent.namespace);
+                let why = returned_without_commit(&rejected.candidate.title, &stable, agent);
                 return refused(FailureSource::OutsideGit, why);
             }
             Err(suspects) => return refused(FailureSource::Commits(suspects.commits), suspects.message),
@@ -133,6 +135,14 @@ impl EditedFiles<'_> {
             let why = format!(
                 "this version has come back, and Serin does not revert it again; \
                  exclude it from any image automation and revert it, or run `serin retry {agent}`"
+            );
+            return refused(found, why);
+        }
+        if let Some(value) = search.unrestored_value(&cause.guilty).await? {
+            let commits = some_of(cause.guilty.commits.iter().map(CommitSha::short));
+            let why = format!(
+                "a revert of {commits} would not give {value} the value of the last good release; \
+                 to restore that release, run `serin rollback {agent}`"
             );
             return refused(found, why);
         }
@@ -173,7 +183,7 @@ impl EditedFiles<'_> {
     ) -> Result<Result<FollowedRevert, String>, PassError> {
         let agent = &decision.agent;
         let commits = some_of(guilty.commits.iter().map(CommitSha::short));
-        let command = self.revert_command(&guilty.commits).await?;
+        let command = format!("git revert {}", Vec::from_iter(guilty.commits.iter().map(CommitSha::short)).join(" "));
         for commit in &guilty.commits {
             if let Some(link) = paths.changed_link(commit).await? {
                 return Ok(Err(format!("Serin cannot restore the link or submodule {link}; run `{command}`")));
@@ -247,19 +257,6 @@ impl EditedFiles<'_> {
         Ok(applier_of(cluster, &deployment, &self.source.options.rules.tool_namespaces).await)
     }
 
-    async fn revert_command(&self, commits: &[CommitSha]) -> Result<String, PassError> {
-        let mut words = vec!["git revert"];
-        let mut has_merge = false;
-        for commit in commits {
-            words.push(commit.short());
-            has_merge |= self.source.repository.commit_messages(commit).await?.len() > 1;
-        }
-        if has_merge {
-            words.push("-m 1");
-        }
-        Ok(words.join(" "))
-    }
-
     async fn text_of(&self, file: &TreePath) -> Result<FileText, PassError> {
         if let Some(text) = self.reverted.get(file) {
             return Ok(text.clone());
@@ -323,12 +320,10 @@ async fn held_files(
 
 /// The advice after `helm rollback` to a rejected version. The person probably wants to get away
 /// from stable, and a retry would start a version that is known to be bad.
-fn returned_without_commit(title: &str, stable: &Version, state: &RolloutState, namespace: &str) -> String {
+fn returned_without_commit(title: &str, stable: &Version, agent: &AgentKey) -> String {
     let advice = format!(
         "{DEPLOYMENT_HAS} again, {title}, so stable still runs {}; to keep stable, deploy its version again",
         stable.name()
     );
-    let [previous, _] = &state.proven_versions()[..] else { return advice };
-    let restored = previous.restored_from(stable, namespace);
-    format!("{advice}; to roll back, deploy the previous stable version, with {restored}")
+    format!("{advice}; to return to an earlier release, run `serin rollback {agent}`")
 }

@@ -5,9 +5,9 @@
 use serin_base::ids::CommitSha;
 use serin_base::text::some_of;
 use serin_engine::state::candidates::RejectedCandidate;
-use serin_engine::state::delivery::ChangeState;
 use serin_engine::state::followed::DeployRecord;
 use serin_engine::state::recorded::RolloutState;
+use serin_engine::state::releases::Release;
 use serin_engine::state::replaced::ReplacedRelease;
 use serin_manifest::decision::RollbackReason;
 use serin_revert::blame::{BlamedCause, GuiltyCommits, PathHistory, Succession};
@@ -69,16 +69,13 @@ impl RevertScope<'_> {
 
     /// Whether a `commit` was in another release that has failed a step, or repeats all of one.
     fn has_failed_earlier(&self, commit: &CommitSha, history: &PathHistory) -> bool {
-        let log = self.record.change_log();
-        let mut failed_versions = log.iter().filter(|logged| match &logged.state {
-            ChangeState::RolledBack { version } if Some(version) != self.record.digest() => {
-                self.state.rejection(version).is_some_and(|rejected| rejected.failed_step.is_some())
-            }
-            _ => false,
-        });
-        failed_versions.any(|failed| {
-            let mut of_version = log.iter().filter(|logged| logged.state == failed.state);
-            failed.commit == *commit || of_version.all(|logged| history.repeats(commit, &logged.commit))
+        let has_failed = |release: &&Release| {
+            Some(&release.digest) != self.record.digest()
+                && self.state.rejection(&release.digest).is_some_and(|rejected| rejected.failed_step.is_some())
+        };
+        self.state.releases.iter().filter(has_failed).any(|failed| {
+            let repeats_all = failed.commits.iter().all(|earlier| history.repeats(commit, earlier));
+            failed.commits.contains(commit) || !failed.commits.is_empty() && repeats_all
         })
     }
 }

@@ -9,8 +9,8 @@ use serin_base::object::Object;
 use serin_engine::state::followed::DeployRecord;
 use serin_git::RepositoryError;
 use serin_revert::blame::{
-    AppInputs, BlamedCause, ChangedPaths, FailedApp, FileRole, InputSearch, OutsideChanges, PathHistory, RivalRules,
-    Suspects,
+    AppInputs, BlamedCause, ChangedPaths, FailedApp, FileRole, GuiltyCommits, InputSearch, OutsideChanges, PathHistory,
+    RivalRules, Suspects,
 };
 
 /// Each costs a search of the history, and a message names only a few.
@@ -46,6 +46,17 @@ impl CauseSearch<'_> {
             None => OutsideChanges::default(),
         };
         Ok(rules.judge(finding, self.history, &outside))
+    }
+
+    /// A value that the revert of the `guilty` commits would not restore to that of stable.
+    pub(crate) async fn unrestored_value(&self, guilty: &GuiltyCommits) -> Result<Option<String>, RepositoryError> {
+        let Some((good, newest)) = self.last_good_commit().await?.zip(guilty.commits.first()) else { return Ok(None) };
+        // A lost state has only a guess, and after a rollback of the tool it can be the bad commit.
+        let is_known = self.record.stable.origin.is_some() || self.record.stable.applied.is_some();
+        if !is_known || self.paths.is_in(Some(&good), newest).await? {
+            return Ok(None);
+        }
+        Ok(guilty.unrestored_value(&self.paths.changes(&good, newest).await?).map(ToString::to_string))
     }
 
     /// Whether the release has another spec, and no commit to `revertPaths` has edited it.
@@ -98,9 +109,7 @@ impl CauseSearch<'_> {
         }
         let files = BTreeSet::from_iter(outside.edits.iter().map(|edit| edit.place.file.clone()));
         let of_files = self.paths.with(files.into_iter().take(MAX_SEARCHED_FILES).collect(), deployed);
-        for change in of_files.recent_changes(Some(good)).await? {
-            outside.history.commits.push(of_files.changes(&change.parent, &change.commit).await?);
-        }
+        outside.history.commits = of_files.line_of(&of_files.recent_changes(Some(good)).await?).await?;
         outside.history.released = 0..outside.history.commits.len();
         Ok(outside)
     }

@@ -10,7 +10,7 @@ use super::tool::ToolReader;
 use serin_base::encoding::decode_lossy;
 use serin_base::ids::CommitSha;
 use serin_engine::follow::tool_report::ToolReport;
-use serin_git::{LastChange, RepositoryError, Snapshot};
+use serin_git::{LastChange, RepositoryError, SearchEnd, Snapshot};
 use serin_revert::blame::ChangedPaths;
 use serin_revert::render::CHART_FILE;
 
@@ -70,8 +70,8 @@ async fn commit_of_label(
     let mut found: Option<Snapshot> = None;
     let mut after = changed.files(pushed).await?;
     for _ in 0..MAX_COMMITS {
-        let change = paths.last_change(&after.commit, None).await?;
-        let Some(LastChange { commit, parent }) = change else { break };
+        let change = paths.search(&after.commit, SearchEnd::Recent).await?;
+        let Some(LastChange { commit, parent, .. }) = change else { break };
         let labelled = charts_in(paths, &after).await?.into_iter().find(|chart| chart.has_label(label));
         if labelled.is_some() && found.as_ref().is_some_and(|found| found.files != after.files) {
             return Ok(None);

@@ -61,7 +61,9 @@ impl DeliveryReader<'_> {
         };
         let problem = seen.before.delivery.problem.as_ref().filter(|problem| problem.state == ProblemState::Failed);
         let failed = problem.and_then(|problem| problem.commit.as_ref());
-        for new in self.paths.recent_changes(Some(&known.commit)).await?.into_iter().rev() {
+        let mut changes = self.paths.recent_changes(Some(&known.commit)).await?;
+        self.paths.order_by_arrival(&mut changes, &[seen.tool.applied.as_ref(), seen.tool.attempted.as_ref()]).await?;
+        for new in changes.into_iter().rev() {
             for earlier in log.iter_mut().filter(|earlier| earlier.state == ChangeState::Pushed) {
                 // The edits of a file that cannot be parsed are unknown.
                 if failed == Some(&earlier.commit)
@@ -70,7 +72,8 @@ impl DeliveryReader<'_> {
                     earlier.state = ChangeState::Overwritten { by: new.commit.clone() };
                 }
             }
-            log.insert(0, TrackedChange { commit: new.commit, state: ChangeState::Pushed });
+            let state = if new.merged.is_empty() { ChangeState::Pushed } else { ChangeState::Merged };
+            log.insert(0, TrackedChange { commit: new.commit, state });
             log.truncate(MAX_COMMITS);
         }
         Ok(log)
@@ -78,6 +81,10 @@ impl DeliveryReader<'_> {
 
     async fn overwrites(&self, later: &CommitSha, earlier: &CommitSha) -> Result<bool, RepositoryError> {
         let Some(parent) = self.paths.parent_of(earlier).await? else { return Ok(false) };
+        // A commit on another branch lacks the earlier one, and has not changed its values.
+        if !self.paths.is_in(Some(later), earlier).await? {
+            return Ok(false);
+        }
         Ok(self.paths.changes(earlier, later).await?.replaces(&self.paths.changes(&parent, earlier).await?))
     }
 

@@ -1,24 +1,20 @@
 //! Reads the commits that have changed the `revertPaths` of an agent.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::reconcile::sources::{LoadedCommit, Source};
 use serin_api::deploy_tool::ToolRevision;
 use serin_base::ids::{AgentKey, CommitSha, TreePath};
 use serin_engine::state::followed::DeployRecord;
-use serin_git::{LastChange, Repository, RepositoryError};
+use serin_git::{LastChange, Repository, RepositoryError, SearchEnd};
 use serin_manifest::Desired;
-use serin_revert::blame::{ChangedPaths, PathCommit, PathHistory, cites_rollback, is_documentation, may_define_names};
+use serin_revert::blame::{
+    ChangedPaths, PathCommit, PathHistory, cites_rollback, is_documentation, may_define_names, rebase,
+};
 use serin_revert::render::CHART_FILE;
 
 /// How many commits are read. Older ones are not reverted.
 pub(super) const MAX_COMMITS: usize = 20;
-
-/// A commit to `revertPaths` that can be reverted.
-pub(super) struct RecentChange {
-    pub(super) commit: CommitSha,
-    pub(super) parent: CommitSha,
-}
 
 /// The `revertPaths` of an agent in a repository.
 pub struct RevertPaths<'a> {
@@ -41,20 +37,19 @@ impl<'a> RevertPaths<'a> {
         tip: &CommitSha,
         since: Option<&CommitSha>,
     ) -> Result<Option<LastChange>, RepositoryError> {
-        let mut newest: Option<LastChange> = None;
-        for path in &self.paths {
-            let end = newest.as_ref().map(|change| &change.commit).or(since);
-            let found = match end {
-                Some(end) => self.repository.last_change_since(tip, path, end).await?,
-                None => self.repository.last_change(tip, path).await?,
-            };
-            if let Some(found) = found
-                && !self.is_in(end, &found.commit).await?
-            {
-                newest = Some(found);
-            }
+        self.search(tip, since.cloned().map_or(SearchEnd::FirstCommit, SearchEnd::Since)).await
+    }
+
+    /// Like [`Self::last_change`], with any `end`.
+    pub(super) async fn search(&self, tip: &CommitSha, end: SearchEnd) -> Result<Option<LastChange>, RepositoryError> {
+        if self.paths.is_empty() {
+            return Ok(None);
         }
-        Ok(newest)
+        let found = self.repository.last_change_in(tip, &self.paths, end.clone()).await?;
+        Ok(match (found, end) {
+            (Some(found), SearchEnd::Since(since)) if self.is_in(Some(&since), &found.commit).await? => None,
+            (found, _) => found,
+        })
     }
 
     /// Whether `tip` is known, and contains `commit`.
@@ -77,13 +72,13 @@ impl<'a> RevertPaths<'a> {
 
     /// Whether a person has reverted a rollback of the `agent` from after the commit `rejected_at`.
     pub(super) async fn has_retry(&self, agent: &AgentKey, rejected_at: &CommitSha) -> Result<bool, RepositoryError> {
-        let mut later: Vec<(RecentChange, String)> = Vec::new();
+        let mut later: Vec<(LastChange, String)> = Vec::new();
         for change in self.recent_changes(Some(rejected_at)).await? {
             let own_message = self.repository.commit_messages(&change.commit).await?.join("\n");
             for (retry, message) in &later {
                 if cites_rollback(message, &change.commit, &own_message, agent) {
-                    let rollback = self.changes(&change.parent, &change.commit).await?;
-                    if self.changes(&retry.parent, &retry.commit).await?.undoes(&rollback) {
+                    let rollback = self.own_changes(&change).await?;
+                    if self.own_changes(retry).await?.undoes(&rollback) {
                         return Ok(true);
                     }
                 }
@@ -93,15 +88,74 @@ impl<'a> RevertPaths<'a> {
         Ok(false)
     }
 
-    /// Newest first.
-    pub(super) async fn recent_changes(&self, since: Option<&CommitSha>) -> Result<Vec<RecentChange>, RepositoryError> {
-        let mut changes: Vec<RecentChange> = Vec::new();
-        while changes.len() < MAX_COMMITS {
-            let tip = changes.last().map_or(self.tip, |change| &change.parent);
-            let Some(LastChange { commit, parent: Some(parent) }) = self.last_change(tip, since).await? else { break };
-            changes.push(RecentChange { commit, parent });
+    /// The changes that the tip contains and `since` does not, each before its parents. Without
+    /// `since`, the list ends at a long gap between two changes.
+    pub(super) async fn recent_changes(&self, since: Option<&CommitSha>) -> Result<Vec<LastChange>, RepositoryError> {
+        let end = since.cloned().map_or(SearchEnd::Recent, SearchEnd::Since);
+        let mut changes: Vec<LastChange> = Vec::new();
+        let mut heads = Vec::from_iter(self.last_change(self.tip, since).await?);
+        while changes.len() < MAX_COMMITS
+            && let Some(mut newest) = heads.pop()
+        {
+            for other in &mut heads {
+                if self.is_in(Some(&other.commit), &newest.commit).await? {
+                    std::mem::swap(other, &mut newest);
+                }
+            }
+            for parent in newest.parents() {
+                let older = self.search(parent, end.clone()).await?;
+                heads.extend(older.filter(|older| !heads.contains(older) && !changes.contains(older)));
+            }
+            // The first commit cannot be reverted.
+            if newest.parent.is_some() {
+                changes.push(newest);
+            }
         }
         Ok(changes)
+    }
+
+    /// Orders the branches of merges so that those which have reached the cluster first are the
+    /// older ones. `reached` has commits that were on the branch, or deployed.
+    pub(super) async fn order_by_arrival(
+        &self,
+        changes: &mut [LastChange],
+        reached: &[Option<&CommitSha>],
+    ) -> Result<(), RepositoryError> {
+        if changes.iter().all(|change| change.merged.is_empty()) {
+            return Ok(());
+        }
+        let mut counts = BTreeMap::<CommitSha, usize>::new();
+        for change in changes.iter() {
+            for tip in reached {
+                *counts.entry(change.commit.clone()).or_default() +=
+                    usize::from(self.is_in(*tip, &change.commit).await?);
+            }
+        }
+        changes.sort_by_key(|change| counts.get(&change.commit).copied());
+        Ok(())
+    }
+
+    /// What a commit changes by itself.
+    pub(super) async fn own_changes(&self, change: &LastChange) -> Result<PathCommit, RepositoryError> {
+        let own = self.changes(change.parent.as_ref().unwrap_or(&change.commit), &change.commit).await?;
+        if change.merged.is_empty() {
+            return Ok(own);
+        }
+        let mut others = Vec::new();
+        for parent in &change.merged {
+            others.push(self.changes(parent, &change.commit).await?);
+        }
+        Ok(PathCommit::of_merge(own, others))
+    }
+
+    /// These `changes` as a line of commits.
+    pub(super) async fn line_of(&self, changes: &[LastChange]) -> Result<Vec<PathCommit>, RepositoryError> {
+        let mut commits = Vec::new();
+        for change in changes {
+            commits.push(self.own_changes(change).await?);
+        }
+        rebase(&mut commits);
+        Ok(commits)
     }
 
     /// Whether a `commit` is known, and on the branch.
@@ -115,10 +169,16 @@ impl<'a> RevertPaths<'a> {
         let origin = record.stable.origin.as_ref();
         // This also fetches the history of a shallow mirror.
         let has_lost_origin = origin.is_some() && !self.has(origin).await?;
-        let mut commits = Vec::new();
-        for change in self.recent_changes(None).await? {
-            commits.push(self.changes(&change.parent, &change.commit).await?);
+        let appeared_at = record.version.as_ref().and_then(|version| version.appeared_at.as_ref());
+        let known_origin = if has_lost_origin { None } else { origin };
+        let mut changes = self.recent_changes(known_origin).await?;
+        if let Some(origin) = known_origin {
+            changes.extend(self.with(self.paths.clone(), origin).recent_changes(None).await?);
+            changes.truncate(MAX_COMMITS);
         }
+        let reached = [origin, record.stable.applied.as_ref(), record.revision(), appeared_at];
+        self.order_by_arrival(&mut changes, &reached).await?;
+        let commits = self.line_of(&changes).await?;
         let too_old = commits.len();
         let of_version = match self.age_of(record.commit(), &commits).await? {
             None if self.has(record.commit()).await? => too_old,
@@ -139,7 +199,6 @@ impl<'a> RevertPaths<'a> {
             }
         }
         let deployed = of_revision..of_last_good.unwrap_or(of_stable).min(of_stable);
-        let appeared_at = record.version.as_ref().and_then(|version| version.appeared_at.as_ref());
         let reported = self.reported_commit(record).await?;
         let appeared = self.age_of(reported.or(appeared_at), &commits).await?.unwrap_or(of_version);
         let released = if reported.is_some() { deployed.clone() } else { 0..deployed.end };
@@ -234,9 +293,10 @@ impl<'a> RevertPaths<'a> {
         self.is_of_tool(file) && !is_documentation(file) && !self.paths.iter().any(|path| path.overlaps(file))
     }
 
-    /// The commit before one that changes these paths.
+    /// The commit before one that changes these paths. `None` for a merge.
     pub(super) async fn parent_of(&self, commit: &CommitSha) -> Result<Option<CommitSha>, RepositoryError> {
-        Ok(self.last_change(commit, None).await?.and_then(|change| change.parent))
+        let change = self.search(commit, SearchEnd::Recent).await?;
+        Ok(change.filter(|change| change.merged.is_empty()).and_then(|change| change.parent))
     }
 
     /// See [`ChangedPaths::changed_link`].

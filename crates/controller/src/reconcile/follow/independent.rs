@@ -24,7 +24,6 @@ impl ToolReader<'_> {
         let record = &self.seen.before;
         let oldest = record.change_log().pop().map(|change| change.commit);
         for change in self.paths.recent_changes(record.changes.applied.as_ref().or(oldest.as_ref())).await? {
-            let change = LastChange { commit: change.commit, parent: Some(change.parent) };
             if self.edits_release_and_more(&change, deployment, release).await? {
                 return Ok(BTreeSet::new());
             }

@@ -160,7 +160,7 @@ impl Controller {
             Err(PassError::Repository(RepositoryError::TooLarge { .. })) => HistoryFinding::NotFound,
             finding => finding?,
         };
-        if let HistoryFinding::Cause(commits) = &finding
+        if let HistoryFinding::Cause { commits, .. } = &finding
             && let Some(changed) = tests.changed_by(commits, &paths).await?
         {
             seen.tests = Some(changed);
@@ -301,6 +301,7 @@ impl Controller {
         let mut cause = None;
         let mut suspects = None;
         let mut undone = Vec::new();
+        let mut undoes = None;
         for SearchBase { version, record } in bases {
             let app = FailedApp::new(workload, version, live, self.live_change(version, live).await?);
             let history = paths.history(record).await?;
@@ -313,6 +314,7 @@ impl Controller {
                     if history.is_undone(&guilty) || record.is_reverted() && history.has_changed(&guilty) {
                         undone.extend_from_slice(&guilty.commits);
                     }
+                    undoes = history.taken_back_by(&guilty).cloned();
                     cause.get_or_insert(guilty.commits);
                 }
                 Err(found) => {
@@ -323,7 +325,8 @@ impl Controller {
             undone.extend(appeared_at.and_then(|appeared| history.undone_part(app.change(), appeared)));
         }
         let finding = if undone.is_empty() {
-            cause.map_or(HistoryFinding::Uncertain(suspects.unwrap_or_default()), HistoryFinding::Cause)
+            let uncertain = HistoryFinding::Uncertain(suspects.unwrap_or_default());
+            cause.map_or(uncertain, |commits| HistoryFinding::Cause { commits, undoes })
         } else {
             HistoryFinding::UndoneCause { commits: cause.unwrap_or_else(|| undone[..1].to_vec()), undone }
         };

@@ -133,7 +133,7 @@ async fn last_change_of(
     {
         (newest, parent) = (before, history.walk.from.clone());
     }
-    Ok(Some(LastChange { commit: newest.commit, parent }))
+    Ok(Some(LastChange::new(newest.commit, parent)))
 }
 
 /// The last valid versions of an agent's manifest, up to the commit `tip`. The state remembers the

@@ -25,7 +25,7 @@ impl Source {
         }
         // Usually the commit before the last change of the agent has the object.
         let mut walk = FileWalk::new(&self.tree, file, &loaded.commit).recent().deepening();
-        while let Some(LastChange { commit, parent }) = walk.step().await? {
+        while let Some(LastChange { commit, parent, .. }) = walk.step().await? {
             for commit in [commit].iter().chain(&parent) {
                 let files = self.files_with(needed, loaded, commit).await?;
                 let load = |(path, text): (&TreePath, &Arc<[u8]>)| load_file(path, text, &self.options.rules);

@@ -10,6 +10,7 @@ use crate::ui::page::links::{TextPiece, agent_path, message_pieces, rollout_path
 use crate::ui::page::plot::MetricPlot;
 use crate::ui::page::timeline::{TimelineNode, timeline};
 use crate::ui::page::{CaseList, ChangeTables, PageFrame, RepositoryLinks, StateBadge, cause};
+use crate::ui::page::{ready_pods, repeats};
 use serin_api::analysis::verdict::comparison::STABLE_SUFFIX;
 use serin_api::conditions::Reason;
 use serin_base::commit::CommitInfo;
@@ -19,6 +20,7 @@ use serin_engine::state::followed::DeployRecord;
 use serin_git::checkout::MAIN_BRANCH;
 use serin_measurement::pairwise::PairwiseResult;
 use serin_measurement::records::MetricRecord;
+use serin_report::advice::NextStep;
 use serin_report::change::VersionChange;
 use serin_report::history::RolloutHistory;
 use serin_report::outlook::AgentOutlook;
@@ -64,15 +66,13 @@ impl AgentDetails {
         all.into_iter().filter_map(|(role, commit)| Some((role, commit?))).collect()
     }
 
-    /// How to undo the promotion of the rollout, and the commit to revert for that.
-    fn undo(&self) -> Option<(&'static str, &CommitSha)> {
+    /// The commit with which Serin has promoted the candidate, unless that was undone.
+    fn promotion_commit(&self) -> Option<&CommitSha> {
         let rollout =
             self.rollout.as_ref().filter(|it| it.outcome == Some(RolloutOutcome::Promoted) && it.revert.is_none())?;
-        let action = match rollout.start.as_ref()?.is_edit {
-            true => "Undo the commit that has started this rollout, and push",
-            false => "Undo the promotion, and push",
-        };
-        Some((action, rollout.decision_commit.as_ref()?))
+        // The version of an edit can come from several commits, or from a merge.
+        let has_own_commit = !rollout.start.as_ref()?.is_edit;
+        has_own_commit.then_some(rollout.decision_commit.as_ref()?)
     }
 
     /// The commits whose subjects are shown.
@@ -182,8 +182,8 @@ impl<'a> AgentPage<'a> {
         metrics.filter_map(|metric| summary(&metric.record)).collect()
     }
 
-    /// What a person can do now: each action, and the command that makes its commit.
-    fn commands(&self, view: &AgentView) -> Vec<(&'static str, String)> {
+    /// What a person can do now.
+    fn commands(&self, view: &AgentView) -> Vec<NextStep> {
         // People paste these into a shell, and anybody who can push may write a status branch.
         let is_plain = |text: &str| text.chars().all(|c| c.is_ascii_alphanumeric() || "-./_".contains(c));
         let (agent, status) = (self.agent.to_string(), &view.status);
@@ -205,7 +205,9 @@ impl<'a> AgentPage<'a> {
         };
         // Unless another tool deploys the version, `serin retry` finds it in Serin's own manifests.
         let is_in_manifest = is_rejected && status.deploy_record().is_none() && view.health != AgentHealth::Invalid;
-        let retry = (status.can_retry() || is_in_manifest).then(|| serin("retry", &agent));
+        let retry = (is_in_manifest && !status.can_retry()).then(|| serin("retry", &agent));
+        let is_good = is_idle && status.current_rejection().is_none();
+        let previous = status.previous_release().filter(|previous| is_good && status.can_restore(previous));
         let can_publish = is_idle && !self.details.is_in_chart && !status.lacks_pack();
         // While its reconciles fail, the status can show a candidate that the tool has replaced.
         let can_skip = is_open && !status.has_reason(Reason::ReconcileFailed);
@@ -214,14 +216,21 @@ impl<'a> AgentPage<'a> {
             is_paused.then(|| ("Go on to the next step", serin("resume", &agent))),
             can_skip.then(|| ("Skip the remaining steps", serin("promote", &agent))),
             is_open.then(|| (abort, serin("abort", &agent))),
-            status
-                .can_accept()
-                .then(|| ("Accept the change as intended", serin("retry", &format!("{agent} --accept REASON")))),
             retry.map(|command| ("Try the last candidate again", command)),
-            self.details.undo().and_then(|(action, commit)| Some((action, revert(commit)?))),
+            previous.map(|previous| {
+                ("Go back to the previous release", serin("rollback", &format!("{agent} --to {}", previous.number)))
+            }),
+            self.details.promotion_commit().and_then(revert).map(|command| ("Undo the promotion, and push", command)),
             can_publish.then(|| ("Roll out the prompts that are in DIRECTORY", serin("pack publish", "DIRECTORY"))),
         ];
-        all.into_iter().flatten().collect()
+        let with_branch = |command: String| if command.starts_with("serin ") { command + &flag } else { command };
+        let after_rejection = status.steps_after_rejection().into_iter().map(|step| NextStep {
+            what: step.what[..1].to_uppercase() + &step.what[1..],
+            command: step.command.map(with_branch),
+        });
+        let others =
+            all.into_iter().flatten().map(|(what, command)| NextStep { what: what.to_owned(), command: Some(command) });
+        after_rejection.chain(others).collect()
     }
 }
 

@@ -87,7 +87,7 @@ pub(super) fn message_pieces(text: &str, links: Option<&RepositoryLinks>) -> Vec
 
 /// Finds the pull requests in the subject of a commit, as git hosts do.
 pub(super) fn subject_pieces(text: &str, links: Option<&RepositoryLinks>) -> Vec<TextPiece> {
-    pieces(text, |word| links?.request(word))
+    pieces(&serin_base::text::without_controls(text), |word| links?.request(word))
 }
 
 fn pieces(text: &str, link: impl Fn(&str) -> Option<String>) -> Vec<TextPiece> {

@@ -8,6 +8,7 @@ use crate::ui::page::links::{TextPiece, agent_path, message_pieces};
 use crate::ui::page::query::{FILTERS, StatusFilter};
 use crate::ui::page::timeline::step_look;
 use crate::ui::page::{AgentOverview, ListQuery, ListedAgent, PageFrame, Paging, StateBadge};
+use crate::ui::page::{ready_pods, repeats};
 
 /// A longer menu is of no use. The search finds namespaces too.
 const MAX_NAMESPACES: usize = 300;
@@ -45,6 +46,7 @@ impl<'a> ListPage<'a> {
             badge: match status {
                 None => StateBadge { look: "all", label: "All" },
                 Some((_, StatusFilter::NeedsPerson)) => StateBadge { look: "person", label: "Need a person" },
+                Some((_, StatusFilter::Rejected)) => StateBadge::REJECTED,
                 Some((_, StatusFilter::Is(health))) => StateBadge::of_health(health),
             },
             count: status.map_or(found.len(), |(_, filter)| found.iter().filter(|agent| filter.has(agent)).count()),

@@ -23,7 +23,10 @@ use std::sync::Arc;
 use askama::Template;
 use jiff::Timestamp;
 
+use serin_engine::state::releases::ReleaseOutcome;
+use serin_report::PodCounts;
 use serin_report::history::RolloutHistory;
+use serin_report::releases::ReleaseView;
 use serin_report::times::{absolute, distance};
 use serin_report::{AgentHealth, RolloutOutcome};
 
@@ -88,6 +91,21 @@ struct StateBadge {
 }
 
 impl StateBadge {
+    const REJECTED: Self = Self { look: "back", label: "Rejected" };
+
+    fn of_release(release: &ReleaseView) -> Self {
+        let (look, label) = match release.outcome {
+            ReleaseOutcome::InProgress => ("busy", "In progress"),
+            ReleaseOutcome::Promoted => ("good", "Promoted"),
+            ReleaseOutcome::Restored => ("good", "Restored"),
+            ReleaseOutcome::Applied => ("good", "Applied"),
+            ReleaseOutcome::Rejected => return Self::REJECTED,
+            ReleaseOutcome::Withdrawn => ("skip", "Withdrawn"),
+            ReleaseOutcome::Replaced => ("skip", "Replaced"),
+        };
+        Self { look, label }
+    }
+
     fn of_health(health: AgentHealth) -> Self {
         let (look, label) = match health {
             AgentHealth::Healthy => ("good", "Healthy"),
@@ -123,6 +141,21 @@ fn cause(rollout: &RolloutHistory) -> String {
         (Some(reason), cause) => format!("{cause} ({reason})"),
         (None, gaps) => gaps.to_owned(),
     }
+}
+
+/// During a rolling update, more pods than wanted can be ready.
+fn ready_pods(pods: &PodCounts) -> String {
+    let PodCounts { ready, wanted, .. } = pods;
+    if ready > wanted {
+        format!("{ready} pods ready, {wanted} wanted")
+    } else {
+        format!("{ready} of {wanted} pods ready")
+    }
+}
+
+/// Whether a `message` only says what is `awaited`.
+fn repeats(message: &str, awaited: &str) -> bool {
+    message == awaited || message == format!("waiting for {awaited}")
 }
 
 /// A request that has no view.

@@ -10,8 +10,9 @@ use serin_report::AgentHealth;
 const AGENTS_PER_PAGE: usize = 100;
 
 /// The values of `status`, in the order of their tiles.
-pub(super) const FILTERS: [(&str, StatusFilter); 6] = [
+pub(super) const FILTERS: [(&str, StatusFilter); 7] = [
     ("person", StatusFilter::NeedsPerson),
+    ("rejected", StatusFilter::Rejected),
     ("invalid", StatusFilter::Is(AgentHealth::Invalid)),
     ("degraded", StatusFilter::Is(AgentHealth::Degraded)),
     ("paused", StatusFilter::Is(AgentHealth::Paused)),
@@ -22,6 +23,8 @@ pub(super) const FILTERS: [(&str, StatusFilter); 6] = [
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum StatusFilter {
     NeedsPerson,
+    /// Its last release was rejected.
+    Rejected,
     Is(AgentHealth),
 }
 
@@ -29,6 +32,7 @@ impl StatusFilter {
     pub(super) fn has(self, agent: &ListedAgent) -> bool {
         match self {
             Self::NeedsPerson => agent.outlook.needs_person,
+            Self::Rejected => agent.view.status.current_rejection().is_some(),
             Self::Is(health) => agent.view.health == health,
         }
     }
@@ -53,6 +57,12 @@ pub(crate) struct Paging {
     /// The queries of its neighbours.
     pub(super) previous: Option<String>,
     pub(crate) next: Option<String>,
+}
+
+impl Paging {
+    pub(crate) fn is_first(&self) -> bool {
+        self.previous.is_none()
+    }
 }
 
 impl ListQuery {
@@ -99,7 +109,11 @@ impl ListQuery {
             let labels = status.labels.iter().map(|(name, value)| format!("{name}={value}"));
             let versions = status.stable_version.iter().chain(status.rollout.iter().map(|it| &it.candidate_version));
             let texts = [status.agent.to_string(), status.message.clone()].into_iter().chain(versions.cloned());
-            let text = texts.chain(labels).collect::<Vec<_>>().join(" ").to_lowercase();
+            let commits = status.releases().iter().flat_map(|release| {
+                let hashes = release.commits.iter().chain(&release.revision).map(ToString::to_string);
+                hashes.chain(release.commit.iter().map(|commit| format!("{} {}", commit.hash, commit.subject)))
+            });
+            let text = texts.chain(labels).chain(commits).collect::<Vec<_>>().join(" ").to_lowercase();
             search.split_whitespace().all(|word| text.contains(word))
         };
         let is_in_namespace = |agent: &ListedAgent| agent.view.status.agent.namespace == self.namespace;

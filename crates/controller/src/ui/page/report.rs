@@ -15,6 +15,8 @@ const SCRIPT: &str = include_str!("../assets/cases.js");
 pub struct ReportPage {
     /// The name of the RolloutAnalysis.
     pub template: String,
+    /// What was tested, and when.
+    pub origin: String,
     pub verdict: ReportVerdict,
     pub metrics: Vec<MetricVerdict>,
     pub changes: ChangeTables,

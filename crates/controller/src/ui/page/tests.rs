@@ -115,7 +115,7 @@ fn the_commands_name_the_config_branch_and_the_commit_that_undoes_a_promotion() 
         AgentPage::new(&frame, &agent, id.as_ref(), &details).render().unwrap()
     };
     let (edit, candidate) = (render(true, Value::Null), render(false, Value::Null));
-    assert!(edit.contains("git revert aaaaaaaaaa") && !edit.contains("Undo the promotion"), "{edit}");
+    assert!(!edit.contains("git revert"), "{edit}");
     assert!(
         candidate.contains("git revert bbbbbbbbbb") && candidate.contains("DIRECTORY --branch=release"),
         "{candidate}"

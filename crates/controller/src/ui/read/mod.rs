@@ -40,6 +40,8 @@ pub struct SourcesReport {
     pub warnings: Vec<String>,
     /// Why the agents may be old.
     pub outdated: Option<String>,
+    /// Whether the API server has left the last request unanswered. A watch does not show that.
+    pub is_unanswered: bool,
 }
 
 /// Tells the state of the sources.
@@ -103,7 +105,8 @@ impl PageReader {
     }
 
     async fn read(&self) -> Result<AgentOverview, String> {
-        let SourcesReport { sources, warnings, outdated } = self.sources.report().await;
+        let SourcesReport { sources, warnings, outdated, is_unanswered } = self.sources.report().await;
+        let outdated = is_unanswered.then(|| "the API server does not answer".to_owned()).or(outdated);
         let links =
             |source: &SourceStatus| Some((source.name.clone(), RepositoryLinks::of_address(&source.repository)?));
         let links = sources.iter().filter_map(links).collect();
@@ -112,7 +115,7 @@ impl PageReader {
         let agents = match (&self.cluster, self.branches.first()) {
             (Some(cluster), _) => {
                 let mut agents = cluster.read(self.clock.now()).await.map_err(|error| Chain(&error).to_string())?;
-                if !cluster.is_current(agents.keys().map(|agent| agent.namespace.as_str())) {
+                if !is_unanswered && !cluster.is_current(agents.keys().map(|agent| agent.namespace.as_str())) {
                     overview.outdated = Some("the API server sends no changes".to_owned());
                 }
                 add_unapplied(&mut agents, &sources);

@@ -8,6 +8,7 @@ use futures::future::join_all;
 use crate::ui::page::{AgentDetails, AgentOverview, AgentPast, ListQuery, ListedAgent};
 use crate::ui::read::branch::{BranchFiles, GIT_PATIENCE};
 use crate::ui::read::prompts::EditedConfigMap;
+use crate::ui::read::prompts::VersionCommits;
 use crate::ui::read::recent::{LastRead, Recent};
 use crate::ui::read::{PageReader, manifests, prompts};
 use serin_base::chain::Chain;
@@ -25,9 +26,10 @@ const LAST_ROLLOUTS: usize = 5;
 
 const ROLLOUTS_PER_PAGE: usize = 20;
 
-/// How long a computed change is cached. The shorter time applies if an object is missing, because
-/// it may still arrive.
+/// How long a computed change is cached. The shorter times apply if an object is missing, because
+/// it may still arrive, most likely at the start of a rollout.
 const RETRY_CHANGE: Duration = Duration::from_secs(15);
+const RETRY_NEW_CHANGE: Duration = Duration::from_secs(1);
 const KEEP_CHANGE: Duration = Duration::from_secs(600);
 
 const NO_BRANCH: &str = "Earlier rollouts are on the status branch, which this page does not read. \
@@ -134,7 +136,9 @@ impl PageReader {
                 None => on_branch,
             });
         }
-        Ok(AgentPast { health: listed.map(|listed| listed.view.health), rollouts, paging, notes })
+        let releases =
+            listed.filter(|_| paging.is_first()).map(|it| it.view.status.release_views()).unwrap_or_default();
+        Ok(AgentPast { health: listed.map(|listed| listed.view.health), rollouts, releases, paging, notes })
     }
 
     /// The status branch of the agent's source. For a deleted agent, the first with its history.
@@ -182,16 +186,25 @@ impl PageReader {
         let key = (rollout.agent.clone(), rollout.rollout.clone());
         let recent = self.changes.add(key, Arc::new(Recent::new(GIT_PATIENCE)));
         let is_complete = recent.last().is_some_and(|change| change.missing.is_empty() && !change.texts.is_empty());
+        let max_age = match rollout.outcome {
+            None if !is_complete
+                && self.clock.now().duration_since(rollout.started_at).unsigned_abs() < RETRY_CHANGE =>
+            {
+                RETRY_NEW_CHANGE
+            }
+            _ if is_complete => KEEP_CHANGE,
+            _ => RETRY_CHANGE,
+        };
         let (reader, rollout) = (Arc::clone(self), rollout.clone());
         let read = async move {
             let _searching = reader.searching.lock().await;
-            let mut change = reader.compare_prompts(&rollout, &start, found.as_ref()).await;
+            let mut change = reader.compare_prompts(&rollout, &start, listed.as_deref(), found.as_ref()).await;
             let others = reader.compare(&rollout, start, listed.as_deref(), found).await?;
             change.texts.extend(others.texts);
             change.missing.extend(others.missing);
             Ok(change)
         };
-        recent.get(if is_complete { KEEP_CHANGE } else { RETRY_CHANGE }, read).await
+        recent.get(max_age, read).await
     }
 
     /// Compares the prompts in the ConfigMaps of a Deployment.
@@ -199,18 +212,19 @@ impl PageReader {
         &self,
         rollout: &RolloutHistory,
         start: &RolloutStart,
+        listed: Option<&ListedAgent>,
         found: Option<&FoundBranch>,
     ) -> VersionChange {
         let edited: Arc<[_]> = EditedConfigMap::all_of(start, &rollout.agent.namespace).into();
         // The variables of a followed Deployment are in git too.
         if (!edited.is_empty() || start.is_edit && start.candidate["promptPackRef"].is_null())
             && let Some((index, files)) = found
-            && let Some(commit) = &rollout.config_commit
+            && let Some(commits) = VersionCommits::of(rollout, listed.map(|listed| &listed.view.status))
         {
             let repository = &self.branches[*index].repository;
             for (_, source) in &files.records {
                 // Another source can follow another branch, and an error must not hide the image.
-                if let Ok(Some(change)) = prompts::read(repository, source, commit, &rollout.agent, &edited).await {
+                if let Ok(Some(change)) = prompts::read(repository, source, &commits, &rollout.agent, &edited).await {
                     return change;
                 }
             }

@@ -1,9 +1,8 @@
-//! What has become of each recent commit to `revertPaths`.
+//! Which recent commits the live version has. `engine/releases.rs` adds them to its release.
 
 use crate::follow::assess::FollowInput;
 use crate::state::delivery::{ChangeState, TrackedChange};
 use crate::state::followed::DeployRecord;
-use crate::status::details::StatusDetails;
 use serin_base::ids::CommitSha;
 
 /// A pipeline rarely asks for a commit more than a few releases later.
@@ -21,7 +20,6 @@ pub(super) fn updated(seen: &FollowInput<'_>, record: &DeployRecord) -> Vec<Trac
     // The record of a refused Deployment still has the previous version.
     if seen.joined.is_ok() {
         end_previous_version(&mut log, seen, record);
-        mark_redeployed(&mut log, record);
         if seen.tool.independent.is_empty() {
             mark_deployed(&mut log, seen, record);
         } else {
@@ -47,7 +45,6 @@ pub(super) fn other_commits(seen: &FollowInput<'_>, record: &DeployRecord) -> Ve
     }
     let early = named_early(seen, record);
     end_previous_version(&mut others, seen, record);
-    mark_redeployed(&mut others, record);
     for other in others.iter_mut().filter(|other| Some(&other.commit) == early) {
         other.state = ChangeState::Deployed;
     }
@@ -87,47 +84,18 @@ fn named_early<'a>(seen: &FollowInput<'a>, record: &DeployRecord) -> Option<&'a 
 }
 
 fn end_previous_version(log: &mut [TrackedChange], seen: &FollowInput<'_>, record: &DeployRecord) {
-    let Some(end) = end_of_previous_version(seen, record) else { return };
-    for change in log.iter_mut().filter(|change| change.state == ChangeState::Deployed) {
-        change.state = end.clone();
+    if seen.before.version.is_none() || !seen.is_new() {
+        return;
     }
-}
-
-/// `None`: the Deployment still has that version.
-fn end_of_previous_version(seen: &FollowInput<'_>, record: &DeployRecord) -> Option<ChangeState> {
-    let previous = seen.before.digest().filter(|_| seen.is_new())?;
-    Some(if is_promotion_reverted(seen, record) {
-        ChangeState::RolledBack { version: previous.clone() }
-    } else if seen.is_stable(&seen.before) {
-        // A running promotion gives the commits its own result later.
-        let has_missed_verdict = seen.promotion().is_none() && is_rollback_incomplete(seen);
-        if has_missed_verdict { ChangeState::Replaced } else { ChangeState::Released }
-    } else if seen.state.rejection(previous).is_some() || seen.before.is_reverted() || seen.is_stable(record) {
-        ChangeState::RolledBack { version: previous.clone() }
-    } else {
-        ChangeState::Replaced
-    })
-}
-
-/// Whether the Deployment has returned to the version that a running promotion replaces.
-fn is_promotion_reverted(seen: &FollowInput<'_>, record: &DeployRecord) -> bool {
-    seen.promotion().is_some_and(|rollout| record.digest() == Some(&rollout.stable))
-}
-
-/// Whether the rolled-back version still serves, so that its revert has not been live.
-fn is_rollback_incomplete(seen: &FollowInput<'_>) -> bool {
-    seen.state.pods.running.is_restoring || seen.live.is_some_and(|live| StatusDetails::read(live).is_rollback_blocked)
-}
-
-/// If the tool deploys a version again, its commits get the verdict of that release.
-fn mark_redeployed(log: &mut [TrackedChange], record: &DeployRecord) {
-    for change in log {
-        match &change.state {
-            ChangeState::RolledBack { version } if record.digest() == Some(version) => {
-                change.state = ChangeState::Deployed;
-            }
-            _ => break,
-        }
+    for change in log.iter_mut().filter(|change| change.state == ChangeState::Deployed) {
+        change.state = ChangeState::Past;
+    }
+    // If the tool deploys a rolled-back version again, its commits get the verdict of that release.
+    let is_redeployed = |change: &&mut TrackedChange| {
+        seen.state.rolled_back_version(&change.commit).is_some_and(|version| record.digest() == Some(version))
+    };
+    for change in log.iter_mut().take_while(is_redeployed) {
+        change.state = ChangeState::Deployed;
     }
 }
 
@@ -145,12 +113,20 @@ fn mark_deployed(log: &mut [TrackedChange], seen: &FollowInput<'_>, record: &Dep
         let is_live = record.is_made_by(&change.commit) || is_stable && record.is_deployed(&change.commit);
         let is_of_stable = record.stable.origin.as_ref() == Some(&change.commit) && !is_live;
         if has_arrived && is_of_stable {
-            change.state = ChangeState::Released;
+            change.state = ChangeState::Past;
         } else if record.is_made_by(&change.commit) || has_arrived && !is_overwritten {
             change.state = ChangeState::Deployed;
         } else if has_arrived {
             change.state = ChangeState::Replaced;
         }
         later.push(change.commit.clone());
+    }
+    // Without a revision, a merge is known to be deployed once all that it merges is.
+    if !record.can_confirm_commits() {
+        let arrived =
+            log.iter_mut().rev().take_while(|change| !change.is_undeployed() || change.state == ChangeState::Merged);
+        for merge in arrived.filter(|change| change.state == ChangeState::Merged) {
+            merge.state = ChangeState::Deployed;
+        }
     }
 }

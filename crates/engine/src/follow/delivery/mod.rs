@@ -5,14 +5,12 @@
 //! | `partial` | whether the cluster has only a part of a version |
 //! | `problem` | which commit an error of the tool is about, and whether it is final |
 //! | `correction` | whether a commit waits behind the release that it corrects |
-//! | `log` | what has become of each recent commit |
-//! | `promotion` | which of these commits still wait for the end of their promotion |
+//! | `log` | which recent commits are deployed |
 
 pub mod correction;
 mod log;
 pub mod partial;
 pub mod problem;
-mod promotion;
 
 use std::collections::BTreeMap;
 
@@ -52,7 +50,6 @@ pub(super) fn complete(seen: &FollowInput<'_>, mut record: DeployRecord) -> Depl
         stamps: stamps(seen, &record),
         ..record.delivery
     };
-    promotion::track(seen, &mut record.delivery);
     record
 }
 

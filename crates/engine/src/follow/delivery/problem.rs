@@ -4,7 +4,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::follow::assess::FollowInput;
 use crate::follow::tool_report::ReportedError;
-use crate::state::delivery::{ChangeState, ToolProblem, TrackedChange};
+use crate::state::delivery::{ToolProblem, TrackedChange};
 use crate::state::followed::DeployRecord;
 use serin_api::deploy_tool::{ErrorScope, ProblemState, ToolError, ToolPhase};
 use serin_api::duration::after;
@@ -38,7 +38,7 @@ pub(super) fn of(seen: &FollowInput<'_>, record: &DeployRecord) -> Option<ToolPr
     let is_harmless = error.scope == ErrorScope::Check || error.state == ProblemState::Paused;
     let commit = commit.filter(|commit| !(is_applied(record, commit) || is_harmless && record.is_made_by(commit)));
     // A rejection also fails the tool's hook. Once git has moved on, the tool only has to fetch.
-    let commit = commit.filter(|commit| seen.pushed.as_ref() == Some(commit) || !is_rejected(seen, record, commit));
+    let commit = commit.filter(|commit| seen.pushed.as_ref() == Some(commit) || !is_rejected(seen, commit));
     if commit.is_none() && seen.delivery.partial.is_none() {
         return None;
     }
@@ -89,9 +89,8 @@ fn is_applied(record: &DeployRecord, commit: &CommitSha) -> bool {
     applied == commit || earlier.any(|change| change.commit == *commit)
 }
 
-fn is_rejected(seen: &FollowInput<'_>, record: &DeployRecord, commit: &CommitSha) -> bool {
-    let state = record.change_log().into_iter().find(|change| change.commit == *commit).map(|change| change.state);
-    matches!(state, Some(ChangeState::RolledBack { version }) if seen.state.rejection(&version).is_some())
+fn is_rejected(seen: &FollowInput<'_>, commit: &CommitSha) -> bool {
+    seen.state.rolled_back_version(commit).is_some_and(|version| seen.state.rejection(version).is_some())
 }
 
 /// Both tools clear their error at the start of each attempt.

@@ -1,16 +1,22 @@
-//! The verdict on each recent commit: that of the release in which the tool has deployed it.
+//! The verdict on each commit: that of the release in which the tool has deployed it.
 
-use super::{ReleaseVerdict, VerdictCause, VerdictState};
+use super::{ReleaseVerdict, VerdictCause};
 use crate::input::context::AgentContext;
-use crate::state::candidates::RejectedCandidate;
 use crate::state::delivery::{ChangeState, TrackedChange};
 use crate::state::followed::DeployRecord;
 use crate::state::recorded::RolloutState;
-use crate::status::details::{CommitDetails, CommitProgress, ReleaseDetails, RevertState};
+use crate::state::releases::{Release, ReleaseOutcome};
+use crate::status::details::{CommitDetails, CommitProgress, ReleaseDetails};
 use crate::status::{delivery, release_check};
-use serin_api::deploy_tool::ProblemState;
+use serin_api::deploy_tool::{DeployTool, ProblemState};
+use serin_api::names::REVISION_ANNOTATION;
+use serin_api::workload::referenced_kind;
+use serin_base::ids::CommitSha;
 
 const WITHDRAWN: &str = "rolled back before its verdict, by your tool or by a revert";
+
+/// The length of each list in the status.
+const MAX_LISTED: usize = 100;
 
 impl ReleaseDetails {
     /// The verdict on one of its commits.
@@ -21,50 +27,88 @@ impl ReleaseDetails {
             (CommitProgress::Failed { message }, _) => ReleaseVerdict::new(VerdictCause::CommitFailed, message),
             (CommitProgress::Replaced, _) => ReleaseVerdict::new(VerdictCause::Replaced, "replaced by another release"),
             // The next step of a pipeline can depend on the manifest.
-            (CommitProgress::Released, Some(why)) => ReleaseVerdict::new(VerdictCause::ManifestRefused, why),
-            (CommitProgress::Released, None) => {
-                ReleaseVerdict::new(VerdictCause::Succeeded, "was live; another release has followed")
+            (CommitProgress::Released | CommitProgress::Unknown, Some(why)) => {
+                ReleaseVerdict::new(VerdictCause::ManifestRefused, why)
             }
+            (CommitProgress::Released, None) => ReleaseVerdict::succeeded(),
+            (CommitProgress::Unknown, None) => self.unknown("cannot tell which release has the commit"),
+        }
+    }
+
+    /// The lists have all releases after this commit.
+    pub fn oldest_commit(&self) -> Option<&CommitSha> {
+        let is_placed = |entry: &&CommitDetails| entry.progress != CommitProgress::Unknown;
+        let of_paths = self.commits.iter().rfind(is_placed).filter(|_| self.other_commits.len() < MAX_LISTED);
+        of_paths.or(self.other_commits.last()).map(|entry| &entry.commit)
+    }
+
+    /// Whether a listed commit has made the live version.
+    pub fn has_deployed_commit(&self) -> bool {
+        self.commits.iter().chain(&self.other_commits).any(|entry| entry.progress == CommitProgress::Deployed)
+    }
+
+    /// The verdict on a commit that Serin cannot place, and what to do about that.
+    pub fn unknown(&self, why: &str) -> ReleaseVerdict {
+        ReleaseVerdict {
+            next: Vec::from_iter(self.without_revision.clone()),
+            ..ReleaseVerdict::new(VerdictCause::Unknown, why)
         }
     }
 }
 
-/// The recent commits to `revertPaths`, newest first. `live` is the verdict on the live release.
-pub(super) fn of_revert_paths(
-    agent: &AgentContext<'_>,
-    state: &RolloutState,
-    revert: Option<&RevertState>,
-    live: &ReleaseVerdict,
-) -> Vec<CommitDetails> {
-    let Some(record) = state.followed.as_deref() else { return Vec::new() };
-    let suspects = match revert {
-        Some(RevertState::Blocked { commits, .. }) if live.state == VerdictState::Failed => &commits[..],
-        Some(_) | None => &[],
-    };
-    let details = |change: TrackedChange| {
-        // No report of the tool will follow, so a wait for one would never end.
-        let progress = if change.is_undeployed() && suspects.contains(&change.commit) {
-            CommitProgress::Failed {
-                message: format!("a release that may have this commit has failed: {}", live.text()),
-            }
-        } else {
-            with_problems(agent, state, record, &change)
-        };
-        CommitDetails { progress, commit: change.commit }
-    };
-    record.change_log().into_iter().map(details).collect()
+/// See [`ReleaseDetails::without_revision`].
+pub(super) fn without_revision(agent: &AgentContext<'_>, state: &RolloutState) -> Option<String> {
+    let record = state
+        .followed
+        .as_deref()
+        .filter(|record| !record.can_confirm_commits() || DeployKind::of(agent) == DeployKind::Silent)?;
+    let why = record.changes.unconfirmed.as_deref().unwrap_or("your tool reports no revision");
+    Some(format!(
+        "{why}; after each deployment, let your pipeline run `kubectl annotate {} {} -n {} --overwrite \
+         {REVISION_ANNOTATION}=$(git rev-parse HEAD)`",
+        referenced_kind(&agent.world.agent).kind.to_lowercase(),
+        agent.key.name,
+        agent.key.namespace
+    ))
 }
 
-/// The other commits with which a recent version has come, newest first.
+/// The commits to `revertPaths`, newest first.
+pub(super) fn of_revert_paths(agent: &AgentContext<'_>, state: &RolloutState) -> Vec<CommitDetails> {
+    let Some(record) = state.followed.as_deref() else { return Vec::new() };
+    let details = |change: TrackedChange| CommitDetails {
+        progress: with_problems(agent, state, record, &change),
+        commit: change.commit,
+    };
+    with_older(record.change_log(), state, |release| &release.commits).map(details).collect()
+}
+
+/// The other revisions, newest first.
 pub(super) fn of_other_files(agent: &AgentContext<'_>, state: &RolloutState) -> Vec<CommitDetails> {
     let Some(record) = state.followed.as_deref() else { return Vec::new() };
-    let details = |change: &TrackedChange| CommitDetails {
-        progress: of_release(agent, state, record, change),
-        commit: change.commit.clone(),
+    let details = |change: TrackedChange| CommitDetails {
+        progress: of_release(agent, state, record, &change),
+        commit: change.commit,
     };
+    let all = with_older(record.delivery.other_commits.clone(), state, |release| &release.other_commits);
     // A commit that Serin has not fetched has no verdict yet.
-    let known = record.delivery.other_commits.iter().filter(|other| other.state != ChangeState::Pushed);
-    known.map(details).collect()
+    all.filter(|other| other.state != ChangeState::Pushed).map(details).collect()
+}
+
+/// The `recent` commits, and then those that only the releases still have.
+fn with_older(
+    mut recent: Vec<TrackedChange>,
+    state: &RolloutState,
+    commits_of: fn(&Release) -> &Vec<CommitSha>,
+) -> impl Iterator<Item = TrackedChange> {
+    for (age, release) in state.releases.iter().rev().enumerate() {
+        let state = if age == 0 { ChangeState::Deployed } else { ChangeState::Past };
+        for commit in commits_of(release) {
+            if recent.iter().all(|change| change.commit != *commit) {
+                recent.push(TrackedChange { commit: commit.clone(), state: state.clone() });
+            }
+        }
+    }
+    recent.into_iter().take(MAX_LISTED)
 }
 
 /// An error of the tool, or a failed check, overrules the release of a commit.
@@ -75,10 +119,10 @@ fn with_problems(
     change: &TrackedChange,
 ) -> CommitProgress {
     // A rejection also fails the tool's hook, and says more.
-    if rejection_of(change, state, record).is_none()
+    if state.release_of(&change.commit).is_none_or(|release| release.outcome != ReleaseOutcome::Rejected)
         && let Some(problem) = record.problem_of(&change.commit)
     {
-        let message = with_pod_problem(agent, state, delivery::describe(state, problem));
+        let message = with_pod_problem(agent, state, delivery::describe(agent, state, problem));
         if problem.state == ProblemState::Failed {
             return CommitProgress::Failed { message };
         } else if change.state != ChangeState::Deployed {
@@ -97,48 +141,86 @@ fn of_release(
     record: &DeployRecord,
     change: &TrackedChange,
 ) -> CommitProgress {
-    let rejection = rejection_of(change, state, record);
-    match change.state {
-        ChangeState::Pushed | ChangeState::Overwritten { .. } if !record.is_deployed(&change.commit) => {
-            CommitProgress::Pending { message: with_pod_problem(agent, state, record.awaited_evidence(&change.commit)) }
+    let commit = &change.commit;
+    if change.is_undeployed() && !record.is_deployed(commit) {
+        // The return of stable's version shows a revert, even without a revision.
+        let may_show = match DeployKind::of(agent) {
+            DeployKind::Controller => true,
+            DeployKind::Annotating => record.can_confirm_commits(),
+            DeployKind::Silent => false,
+        };
+        if !may_show && !record.is_reverted() {
+            return CommitProgress::Unknown;
         }
-        // A partial release hides the verdict on the recorded version.
-        ChangeState::Deployed if record.delivery.partial.is_some() => match rejection {
-            Some(rejection) => CommitProgress::Failed { message: rejection.summary() },
-            None if state.is_stable_deployed(&agent.key.namespace) => CommitProgress::Released,
-            None => CommitProgress::Pending { message: "no verdict yet; a later release is partly applied".to_owned() },
-        },
+        return CommitProgress::Pending { message: with_pod_problem(agent, state, record.awaited_evidence(commit)) };
+    }
+    // A partial release hides the verdict on the recorded version.
+    let is_live = change.is_undeployed() || change.state == ChangeState::Deployed && record.delivery.partial.is_none();
+    let release = state.release_of(commit);
+    match release.map(|release| (release, release.outcome)) {
+        _ if change.state == ChangeState::Replaced => CommitProgress::Replaced,
+        // It may have been live before that release.
+        Some((release, outcome))
+            if release.unconfirmed.contains(commit)
+                && !outcome.went_live()
+                && outcome != ReleaseOutcome::InProgress =>
+        {
+            CommitProgress::Unknown
+        }
         // The log has no verdict on a Deployment that Serin refuses, but the live release has.
-        ChangeState::Pushed | ChangeState::Overwritten { .. } | ChangeState::Deployed => CommitProgress::Deployed,
-        ChangeState::Released if record.is_being_promoted(&change.commit) => {
-            CommitProgress::Pending { message: "waiting for its promotion to end".to_owned() }
+        _ if is_live => CommitProgress::Deployed,
+        Some((_, ReleaseOutcome::Promoted | ReleaseOutcome::Restored | ReleaseOutcome::Applied)) => {
+            CommitProgress::Released
         }
-        ChangeState::Released => CommitProgress::Released,
-        ChangeState::Replaced => CommitProgress::Replaced,
-        ChangeState::RolledBack { .. } => {
-            CommitProgress::Failed { message: rejection.map_or(WITHDRAWN.to_owned(), |it| failure_of(change, it)) }
+        Some((release, ReleaseOutcome::Rejected)) => {
+            CommitProgress::Failed { message: failure_of(commit, release, state) }
+        }
+        Some((_, ReleaseOutcome::Withdrawn)) => CommitProgress::Failed { message: WITHDRAWN.to_owned() },
+        Some((_, ReleaseOutcome::Replaced)) => CommitProgress::Replaced,
+        Some((_, ReleaseOutcome::InProgress)) => {
+            let is_partial = change.state == ChangeState::Deployed;
+            let message = if is_partial {
+                "no verdict yet; a later release is partly applied"
+            } else {
+                "waiting for its rollout to end"
+            };
+            CommitProgress::Pending { message: message.to_owned() }
+        }
+        None => CommitProgress::Unknown,
+    }
+}
+
+/// How the workload gets its commits.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum DeployKind {
+    /// Argo CD and Flux deploy a commit some minutes after its push.
+    Controller,
+    Annotating,
+    /// Plain Helm. The label of its chart confirms only the commits that change it.
+    Silent,
+}
+
+impl DeployKind {
+    fn of(agent: &AgentContext<'_>) -> Self {
+        let Some(workload) = agent.world.other_tool.as_ref().and_then(|objects| objects.deployment.as_deref()) else {
+            return Self::Annotating;
+        };
+        if matches!(DeployTool::of(workload), Some(DeployTool::Flux(_))) || DeployTool::is_argo_cd(workload) {
+            Self::Controller
+        } else if workload.annotation(REVISION_ANNOTATION).is_some() {
+            Self::Annotating
+        } else {
+            Self::Silent
         }
     }
 }
 
-/// A commit shares the verdict of a later one, unless it is known to have been deployed before.
-fn failure_of(change: &TrackedChange, rejection: &RejectedCandidate) -> String {
-    let summary = rejection.summary();
-    match &rejection.candidate.commit {
-        Some(cause) if cause.hash != change.commit => format!("counted as a part of a failed release: {summary}"),
+/// Each commit that the tool has deployed with a release shares its verdict.
+fn failure_of(commit: &CommitSha, release: &Release, state: &RolloutState) -> String {
+    let summary = state.rejection(&release.digest).map_or_else(|| release.cause.clone(), |rejected| rejected.summary());
+    match &release.commit {
+        Some(cause) if cause.hash != *commit => format!("counted as a part of a failed release: {summary}"),
         Some(_) | None => summary,
-    }
-}
-
-fn rejection_of<'a>(
-    change: &TrackedChange,
-    state: &'a RolloutState,
-    record: &DeployRecord,
-) -> Option<&'a RejectedCandidate> {
-    match &change.state {
-        ChangeState::RolledBack { version } => state.rejection(version),
-        ChangeState::Deployed => state.rejection(record.digest()?),
-        ChangeState::Pushed | ChangeState::Overwritten { .. } | ChangeState::Released | ChangeState::Replaced => None,
     }
 }
 
@@ -155,6 +237,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::status::verdict::VerdictState;
 
     #[test]
     fn a_commit_has_the_verdict_of_its_release_but_never_passes_a_refusal() {

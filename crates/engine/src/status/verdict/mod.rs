@@ -94,6 +94,8 @@ pub enum VerdictCause {
     // These apply only to a commit that the live release lacks.
     /// The tool has not deployed it yet.
     NotDeployed,
+    /// Nothing says which release has it, or whether any has.
+    Unknown,
     /// Its release has failed or was taken back, or the tool has given up on it.
     CommitFailed,
     /// Stable has run it, and another release has followed.
@@ -116,6 +118,8 @@ pub enum VerdictState {
     /// New settings, or another attempt of the tool, can end this without a commit.
     NotApplied,
     Replaced,
+    /// Serin cannot know it.
+    Unknown,
 }
 
 impl VerdictCause {
@@ -134,6 +138,7 @@ impl VerdictCause {
             | Self::Restoring
             | Self::Scaling
             | Self::NotDeployed => VerdictState::Pending,
+            Self::Unknown => VerdictState::Unknown,
             Self::Reverting => VerdictState::Reverting,
             Self::Stable => VerdictState::Live,
             Self::Succeeded => VerdictState::WasLive,
@@ -162,12 +167,17 @@ impl VerdictCause {
         !matches!(self, Self::AtRisk | Self::Scaling)
     }
 
+    /// Whether it is about another version than that of stable.
+    pub fn is_of_candidate(self) -> bool {
+        (Self::Reverting..=Self::OnTrial).contains(&self)
+    }
+
     /// The reason of the condition `Released`.
     fn reason(self) -> Reason {
         match self.state() {
             _ if self == Self::NotObserved => Reason::NotObserved,
             _ if self == Self::DeployFailed => Reason::DeployFailed,
-            VerdictState::Pending => Reason::Progressing,
+            VerdictState::Pending | VerdictState::Unknown => Reason::Progressing,
             VerdictState::Reverting => Reason::Reverting,
             VerdictState::Live | VerdictState::WasLive => Reason::Stable,
             VerdictState::Failed => Reason::Rejected,
@@ -219,6 +229,10 @@ pub struct ReleaseVerdict {
 impl ReleaseVerdict {
     pub fn new(cause: VerdictCause, message: impl Into<String>) -> Self {
         Self { state: cause.state(), cause, message: message.into(), next: Vec::new(), warnings: Vec::new() }
+    }
+
+    pub fn succeeded() -> Self {
+        Self::new(VerdictCause::Succeeded, "was live; another release has followed")
     }
 
     /// The verdict on a release with these `findings`. Without any, nothing is known about it.

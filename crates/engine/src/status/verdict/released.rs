@@ -67,7 +67,8 @@ pub(in crate::status) fn render(
         is_replaced: verdict.state == VerdictState::Replaced,
         retry: agent.world.agent.annotation(RETRY_ANNOTATION).map(str::to_owned),
         siblings: next.state.release_check().map(|check| check.release.templates()).unwrap_or_default(),
-        commits: commits::of_revert_paths(agent, &next.state, revert, &verdict),
+        without_revision: commits::without_revision(agent, &next.state),
+        commits: commits::of_revert_paths(agent, &next.state),
         other_commits: commits::of_other_files(agent, &next.state),
         verdict,
     };

@@ -36,6 +36,8 @@ pub(super) const SEES_LITTLE: &str = "both versions give one text to most messag
 #[derive(Clone, Default)]
 pub struct ResponseRules {
     pub(crate) waived: BTreeSet<Loss>,
+    /// The only parts whose loss counts. `None`: all do.
+    pub(crate) kept_parts: Option<BTreeSet<ResponsePart>>,
     /// In place, they take the place of stable.
     pub(crate) remembered: Option<RememberedResponses>,
 }
@@ -82,6 +84,23 @@ impl TryLedger {
         Some((loss, *number))
     }
 
+    /// The cases that show any loss, by their numbers. Only the first loss decides, and a broken
+    /// case ends the repeats, but a report must not call the others passed.
+    pub fn cases_with_loss(&self) -> BTreeMap<usize, (CaseFinding, Loss)> {
+        let mut cases = BTreeMap::new();
+        for suspected in self.suspected_losses() {
+            let finding = if self.confirms(&suspected) { CaseFinding::Broken } else { CaseFinding::Undecided };
+            let is_constant = |record: &CaseRecord| {
+                let tries = self.counts_of_case(&suspected, record);
+                tries.candidate.passed == 0 && record.responses.iter().any(|pair| suspected.shows_in(pair))
+            };
+            for number in self.numbers_where(is_constant) {
+                cases.entry(number).or_insert((finding, suspected.loss.clone()));
+            }
+        }
+        cases
+    }
+
     /// All tries of one case, including a duplicate, which can be its only one.
     pub(super) fn counts_of_case(&self, suspected: &SuspectedLoss, record: &CaseRecord) -> CaseTries {
         self.shown(count_tries(suspected, &record.responses))
@@ -101,7 +120,10 @@ impl TryLedger {
         suspected.extend(one_text(&first));
         suspected.extend(cut_off(&first));
         suspected.extend(lost_parts(&first, &all));
-        suspected.retain(|it| !rules.waived.contains(&it.loss));
+        suspected.retain(|it| match (&it.loss, &rules.kept_parts) {
+            (Loss::Part(part), Some(kept)) if !kept.contains(part) => false,
+            (loss, _) => !rules.waived.contains(loss),
+        });
         suspected
     }
 
@@ -158,7 +180,8 @@ impl TryLedger {
         let cases = Vec::from_iter(self.first_responses().into_iter().filter_map(|pair| {
             Some(ComparedResponses { candidate: &pair.candidate.traits, stable: &pair.stable.as_ref()?.traits })
         }));
-        ResponseChanges::of(&cases, |part| part.is_guarded() || !self.is_remembered())
+        let changes = ResponseChanges::of(&cases, |part| part.is_guarded() || !self.is_remembered())?;
+        Some(if self.is_remembered() { changes.without_stable_profile() } else { changes })
     }
 
     /// What a later release in place is compared with. `ids` has the ID of each case.

@@ -2,6 +2,7 @@
 
 use async_trait::async_trait;
 use serde_json::{Value, json};
+use serin_api::analysis::conversation::ToolCall;
 
 use super::ChatSession;
 use super::stream_text::JoinedText;
@@ -87,6 +88,7 @@ async fn completion_of(
 ) -> Result<Value, String> {
     let mut completion = json!({"choices": [{}]});
     let mut content = JoinedText::default();
+    let mut calls: Vec<(String, String)> = Vec::new();
     while content.text.len() <= MAX_ANSWER_BYTES
         && let Some(event) = events.next().await?
     {
@@ -107,7 +109,20 @@ async fn completion_of(
         if !delta["tool_calls"][0].is_null() {
             message["tool_calls"] = delta["tool_calls"].clone();
         }
+        for piece in delta["tool_calls"].as_array().into_iter().flatten() {
+            calls.extend(
+                ToolCall::name_in(piece).filter(|name| !name.is_empty()).map(|name| (name.to_owned(), String::new())),
+            );
+            if let Some((_, arguments)) = calls.last_mut() {
+                *arguments = within_limit(
+                    std::mem::take(arguments) + piece["function"]["arguments"].as_str().unwrap_or_default(),
+                )?;
+            }
+        }
     }
+    let joined_call =
+        |(name, arguments): (String, String)| ToolCall { name, arguments: serde_json::from_str(&arguments).ok() };
+    contents.add_calls(calls.into_iter().map(joined_call).collect());
     if !content.text.is_empty() {
         completion["choices"][0]["message"]["content"] = within_limit(content.text)?.into();
     }

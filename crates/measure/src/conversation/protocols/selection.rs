@@ -129,7 +129,7 @@ impl SelectedAnswer {
                 self.select_text(path, &event, &document, &mut selected)?;
                 selected.end_event(&event);
             } else if !event.is_thought() {
-                self.answer.unshown.tools.extend(event.called_tools());
+                self.answer.unshown.tools.extend(event.called_tools().into_iter().map(|call| call.name));
                 self.answer.unshown.text += &as_text(&event.data);
             }
             if selected.pieces == 0 {

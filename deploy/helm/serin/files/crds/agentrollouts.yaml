@@ -93,7 +93,12 @@ spec:
                     digest: { type: string, description: A hash that identifies the version. }
                     version: { type: string, description: The prompt pack version. }
                 proven:
-                  description: The agent's last good versions, as written in the spec. The last entry is the current version.
+                  description: The values of the agent's last two good versions, as written in the spec. The last entry is the current version.
+                  type: array
+                  x-kubernetes-list-type: atomic
+                  items: { type: object, x-kubernetes-preserve-unknown-fields: true }
+                releases:
+                  description: The agent's last 50 releases, oldest first. `serin history` shows them.
                   type: array
                   x-kubernetes-list-type: atomic
                   items: { type: object, x-kubernetes-preserve-unknown-fields: true }

@@ -29,9 +29,10 @@ pub(super) fn settings_in(owner: &str, values: &Value) -> Texts {
             // A ConfigMap often embeds the configuration file of its app.
             let documents = yaml_values(&TreePath::new("embedded.yaml"), text.as_bytes());
             let plain = documents.iter().filter(|document| !has_secret(document));
+            let plain = plain.filter(|_| !may_be_secret(&key, owner));
             found.extend(plain.flat_map(|document| settings_in(&name, document)));
         } else if let Some(part) =
-            part_of(&key, &text).filter(|_| !may_be_secret(&name.to_lowercase().replace("tokens", "")))
+            part_of(&key, &text).filter(|_| !may_be_secret(&key.to_lowercase().replace("tokens", ""), owner))
         {
             found.insert((part, name), text);
         }

@@ -12,15 +12,18 @@ use serin_base::encoding::decode_lossy;
 use serin_base::ids::TreePath;
 use serin_base::object::fields::changed_leaves;
 use serin_base::object::{Kind, Object};
-use serin_base::text::{is_prose, names_prompt};
+use serin_base::text::{is_prose, names_prompt, words_of};
 use serin_manifest::is_manifest;
 use serin_report::RolloutStart;
 use serin_report::change::{Texts, VersionChange, VersionPart};
 use serin_revert::blame::{FileChange, FileText, PathCommit, is_encrypted};
 use serin_revert::render::yaml_values;
 
-/// A file or a key with one of these words in its path is never shown.
-const SECRET_WORDS: [&str; 7] = ["secret", "password", "passphrase", "credential", "token", "key", "auth"];
+/// Nothing is shown from a directory, a file or an object with one of these words in its name.
+const SECRET_PLACES: [&str; 4] = ["secret", "password", "passphrase", "credential"];
+
+/// A key with one of these words is not shown either. An app can have them in its name.
+const SECRET_KEYS: [&str; 4] = ["token", "key", "auth", "authorization"];
 
 /// The endings of the files that hold one text.
 const TEXT_FILES: [&str; 6] = [".md", ".txt", ".prompt", ".j2", ".jinja", ".jinja2"];
@@ -73,7 +76,8 @@ fn in_file(file: &TreePath, text: &FileText, config_maps: &[&str]) -> Texts {
     let mut prompts = Texts::new();
     let path = file.as_str();
     let Some(text) = text else { return prompts };
-    if may_be_secret(path) {
+    let file_name = path.rsplit('/').next().unwrap_or(path);
+    if has_word(path, &SECRET_PLACES) || may_be_secret(file_name, "") && !is_manifest(file) {
         return prompts;
     }
     if !is_manifest(file) {
@@ -88,11 +92,16 @@ fn in_file(file: &TreePath, text: &FileText, config_maps: &[&str]) -> Texts {
             _ if has_secret(&document) => {}
             Some("ConfigMap") if is_edited => prompts.extend(in_config_map(&document)),
             None | Some("HelmRelease" | "Application" | "Kustomization") => {
-                prompts.extend(in_values(path.rsplit('/').next().unwrap_or(path), &document));
+                prompts.extend(in_values(file_name, &document));
             }
-            Some("Deployment") => {
+            Some("Deployment" | "StatefulSet") => {
                 let name = document["metadata"]["name"].as_str().unwrap_or_default();
-                prompts.extend(settings_in(name, &document["spec"]["template"]["spec"]));
+                let mut texts = in_values(name, &document["spec"]["template"]["spec"]);
+                // The name of a workload says nothing about its variables.
+                texts.retain(|(part, key), _| {
+                    *part != VersionPart::Prompt || key.strip_suffix(name).is_some_and(names_prompt)
+                });
+                prompts.extend(texts);
             }
             Some(_) => {}
         }
@@ -113,7 +122,7 @@ fn in_values(owner: &str, values: &Value) -> Texts {
     for (key, [_, text]) in changed_leaves(&Value::Null, values) {
         let name = format!("{key} of {owner}");
         let is_structured = serde_json::from_str::<Value>(&text).is_ok() || has_ending(&key, &SETTINGS_FILES);
-        if names_prompt(&name) && is_prose(&text) && !is_structured && !may_be_secret(&name) {
+        if names_prompt(&name) && is_prose(&text) && !is_structured && !may_be_secret(&key, owner) {
             prompts.insert((VersionPart::Prompt, name), text);
         }
     }
@@ -131,8 +140,13 @@ pub(super) fn has_secret(value: &Value) -> bool {
     }
 }
 
-pub(super) fn may_be_secret(name: &str) -> bool {
-    SECRET_WORDS.iter().any(|word| name.to_lowercase().contains(word))
+pub(super) fn may_be_secret(key: &str, owner: &str) -> bool {
+    has_word(key, &SECRET_KEYS) || has_word(key, &SECRET_PLACES) || has_word(owner, &SECRET_PLACES)
+}
+
+/// People also write `apikey` and `oauth`, so the end of a word counts.
+fn has_word(name: &str, words: &[&str]) -> bool {
+    words_of(name).iter().any(|word| words.iter().any(|end| word.ends_with(end)))
 }
 
 fn has_ending(name: &str, endings: &[&str]) -> bool {
@@ -166,6 +180,15 @@ mod tests {
             ("values.yaml", "{extra: [{kind: Secret, stringData: {prompt: TEXT}}]}", ""),
             ("values.yaml", "{prompt: TEXT, other: 'ENC[AES256_GCM,data:a]'}", ""),
             ("prompts/system.md", "TEXT", "prompts/system.md"),
+            ("apps/author-bot/values.yaml", "{prompt: TEXT, promptApikey: TEXT}", "prompt of values.yaml"),
+            ("apps/auth-bot/values.yaml", "{prompt: TEXT, auth: {prompt: TEXT}}", "prompt of values.yaml"),
+            (
+                "a.yaml",
+                "{kind: Deployment, metadata: {name: prompter}, spec: {template: {spec: {containers: \
+                 [{name: a, env: [{name: SYSTEM_PROMPT, value: TEXT}, {name: DSN, value: TEXT}]}]}}}}",
+                "containers[a].env[SYSTEM_PROMPT].value of prompter",
+            ),
+            ("prompts/api_key.txt", "TEXT", ""),
             ("prompts/.env", "TEXT", ""),
             ("secrets/prompt.md", "TEXT", ""),
         ] {
