@@ -83,7 +83,11 @@ impl RollbackArgs {
         let cluster = DecidingCluster::find(&clone, &tip, &manifest.file_in_git(), source, &given)?;
         let status = runtime.block_on(cluster.status_of(agent, live, &given, environment))?;
         let release = chosen_release(&status, self.to.as_deref())?;
-        let name = format!("release {} ({})", release.number, release.title);
+        let name = format!(
+            "release {} ({})",
+            release.number,
+            release.commit.as_ref().map_or(&release.title, |it| &it.subject)
+        );
         clone.deepen();
         let Some(commit) = status.last_commit_of(release).and_then(|commit| clone.resolve(commit.as_str())) else {
             return Err(not_found(format!("no commit of {name} found in this repository"))
@@ -137,11 +141,11 @@ fn check_followed(manifest: &AgentManifest) -> Result<(), Failure> {
 }
 
 fn chosen_release<'a>(status: &'a AgentStatus, named: Option<&str>) -> Result<&'a Release, Failure> {
-    let hint = format!("`serin history {}` lists the releases", status.agent);
+    let hint = format!("`serin history {}` lists the releases for --to", status.agent);
     let Some(named) = named else {
-        return status
-            .previous_release()
-            .ok_or_else(|| not_found(format!("{} has no earlier release", status.agent)).hint(&hint));
+        return status.previous_release().ok_or_else(|| {
+            not_found(format!("{} has no release from before its live version", status.agent)).hint(&hint)
+        });
     };
     let has_commit = |release: &&Release| {
         let mut commits = release.commits.iter().chain(&release.other_commits).chain(&release.revision);

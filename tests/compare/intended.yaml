@@ -311,3 +311,11 @@
     place: 'sources\[0\]\.namespaces\[0\]$'
     old: '\(absent\)'
     new: '"shop"'
+  - why: A return to any listed release needs no rollout.
+    note: to any of the last 50 releases that stable has run needs no rollout
+    kind: scenario
+    input: edit-while-stable-is-broken
+    place: '^at \S+ and \S+$'
+    old: 'status: step 1: setWeight 25'
+    new: 'available pods: stable 4 x 1.2.0'
+    diverges: true

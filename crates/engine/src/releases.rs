@@ -101,10 +101,15 @@ fn note_commits(releases: &mut [Release], record: &DeployRecord) {
     live.other_commits.retain(|commit| log.iter().all(|change| change.commit != *commit));
     live.unconfirmed.retain(|commit| live.commits.contains(commit));
     let revision = record.revision().or(record.commit()).or(record.deployed_revert());
-    live.revision = revision.cloned().or(live.revision.take());
+    // `helm rollback` keeps the annotation of the release that it takes back.
+    let is_of_other = |revision: &CommitSha| {
+        let has_it = |other: &Release| other.has(revision) || other.revision.as_ref() == Some(revision);
+        !live.has(revision) && earlier.iter().any(|other| has_it(other) && other.digest != live.digest)
+    };
+    live.revision = revision.filter(|revision| !is_of_other(revision)).cloned().or(live.revision.take());
 
     // A pipeline can name a commit before it deploys it, and a tool can deploy a version again.
-    for release in earlier.iter_mut() {
+    for release in earlier.iter_mut().filter(|it| !it.outcome.went_live() || it.digest != live.digest) {
         release.commits.retain(|commit| !live.has(commit));
         release.other_commits.retain(|commit| !live.has(commit));
     }

@@ -74,7 +74,11 @@ impl AgentStatus {
     pub fn release_views(&self) -> Vec<ReleaseView> {
         let live = self.live_release().map(|release| release.number);
         let view = |release: &Release| {
-            let value = |figure| release.profile.as_ref()?.value(figure);
+            // A return has no test of its own.
+            let same =
+                || [release].into_iter().chain(self.releases().iter().rev().filter(|it| it.has_version_of(release)));
+            let value = |figure| same().find_map(|it| it.profile.as_ref())?.value(figure);
+            let title = same().map(|it| it.title.as_str()).find(|title| !title.is_empty());
             let mut commits =
                 if release.commits.is_empty() { &release.other_commits } else { &release.commits }.clone();
             if commits.is_empty() {
@@ -85,7 +89,7 @@ impl AgentStatus {
                 time: release.at,
                 outcome: release.outcome,
                 live: live == Some(release.number),
-                change: release.title.clone(),
+                change: title.unwrap_or("an untested version").to_owned(),
                 subject: release.commit.as_ref().map(|commit| commit.subject.clone()),
                 cause: release.cause.clone(),
                 returns_to: release.returns_to,
@@ -115,8 +119,26 @@ impl AgentStatus {
         if last.number != live.number {
             return last.returns_to.and_then(|earlier| state.release(earlier)).or(Some(live));
         }
-        if self.verdict().is_some_and(|verdict| verdict.cause == VerdictCause::CheckFailed) {
+        let pushed = self.deploy_record().and_then(|record| state.release_of(record.changes.pushed.as_ref()?));
+        // After a rollback in the tool, git still has the version that it has taken back.
+        let is_only_in_cluster =
+            live.commits.is_empty() && live.other_commits.is_empty() && live.outcome == ReleaseOutcome::Restored;
+        if is_only_in_cluster
+            && pushed.is_some_and(|pushed| {
+                pushed.number > live.returns_to.unwrap_or_default() && !pushed.has_version_of(live)
+            })
+        {
             return Some(live);
+        }
+        if self.verdict().is_some_and(|verdict| verdict.cause == VerdictCause::CheckFailed) {
+            // A later commit of the release can have broken only a sibling.
+            let has_failed_return = live.outcome == ReleaseOutcome::Restored
+                && live.commits.last().is_some_and(|commit| self.has_failed(commit));
+            let has_suspect = !has_failed_return && live.commits.iter().any(|commit| self.has_failed(commit));
+            let before = self.release_before(live).filter(|before| !before.has_version_of(live));
+            if let Some(good) = if has_suspect { Some(live) } else { before } {
+                return Some(good);
+            }
         }
         // A second rollback goes further back, and not to the version that the first has left.
         let first_run = state.live_releases().find(|release| release.has_version_of(live))?;
@@ -143,15 +165,17 @@ impl AgentStatus {
         let unconfirmed =
             next.and_then(|next| next.commits.iter().rev().take_while(|it| next.unconfirmed.contains(*it)).last());
         let has_failed = |commit: &CommitSha| {
-            let listed = self.details.release.as_ref().and_then(|details| details.find(commit.as_str()));
-            listed.is_some_and(|listed| matches!(listed.progress, CommitProgress::Failed { .. }))
-                || state
-                    .release_of(commit)
-                    .is_some_and(|other| !other.outcome.went_live() && !other.unconfirmed.contains(commit))
+            let other = state.release_of(commit).filter(|other| !other.unconfirmed.contains(commit));
+            self.has_failed(commit) || other.is_some_and(|other| !other.outcome.went_live())
         };
         let own = unconfirmed.into_iter().chain(&release.commits).chain(&release.revision).find(|it| !has_failed(it));
         let earlier = release.returns_to.filter(|earlier| *earlier < release.number);
         own.or_else(|| self.last_commit_of(state.release(earlier?)?))
+    }
+
+    fn has_failed(&self, commit: &CommitSha) -> bool {
+        let listed = self.details.release.as_ref().and_then(|details| details.find(commit.as_str()));
+        listed.is_some_and(|listed| matches!(listed.progress, CommitProgress::Failed { .. }))
     }
 
     /// Whether `serin rollback` knows which files a `release` had.

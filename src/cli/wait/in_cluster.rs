@@ -59,14 +59,15 @@ pub(super) fn run(args: &WaitArgs, given: &GivenSettings, environment: &Environm
             if result.is_verdict() && Instant::now() < poller.trusts_at && !is_timed_out {
                 result = ChangeResult::Pending(UNOBSERVED.to_owned());
             }
-            if result.text() != shown {
-                result.text().clone_into(&mut shown);
-                print_result(&format!("{}: {}", agent.key, one_line(&shown)))?;
-            }
             let may_be_outdated = matches!(result, ChangeResult::NotApplied(_) | ChangeResult::Unknown(_))
                 || result == ChangeResult::Replaced && !has_seen_release;
             has_seen_release |= !may_be_outdated;
             let is_final = patience.has_ended(may_be_outdated) || is_timed_out;
+            let text = super::text_of(&result, is_final);
+            if text != shown {
+                text.clone_into(&mut shown);
+                print_result(&format!("{}: {}", agent.key, one_line(text)))?;
+            }
             if let Some(status) = super::exit_status(&result).filter(|_| is_final) {
                 poller.note().iter().for_each(|note| print_note(&format!("note: {}", one_line(note))));
                 return Ok(status);
@@ -233,6 +234,12 @@ impl<'a> Poller<'a> {
                 return Ok(ChangeResult::Pending(waiting));
             }
             let lookups = commit.lookups(&live).await?;
+            if lookups[0].commit != commit.hash {
+                let (named, last) = (commit.hash.short(), lookups[0].commit.short());
+                print_note(&format!(
+                    "note: commit {named} changes nothing that your tool deploys, so waiting for {last}"
+                ));
+            }
             // Plain Helm never confirms the commit with which an app has joined.
             let is_join = lookups[0].commit != commit.hash && has_only_unconfirmed_commit(&live);
             let joined = self.seen.release.clone().filter(|_| is_join);

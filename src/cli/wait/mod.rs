@@ -155,17 +155,17 @@ pub(crate) fn run(args: &WaitArgs, given: &GivenSettings, environment: &Environm
         for source in &mut sources {
             results.extend(runtime.block_on(source.results(&clone))?);
         }
+        let outcome = outcome(&results, &sources, poll.is_timed_out());
+        let may_be_named = outcome.as_ref().is_some_and(|(status, _)| *status == ExitStatus::Unknown);
+        let is_final = patience.has_ended(may_be_named) || poll.is_timed_out();
         for (name, result) in &results {
-            let line = format!("{name}: {}", one_line(result.text()));
+            let line = format!("{name}: {}", one_line(text_of(result, outcome.is_some() && is_final)));
             let before = shown.insert(name.clone(), line.clone());
             if before.as_ref() != Some(&line) {
                 has_moved |= before.is_some();
                 print_result(&line)?;
             }
         }
-        let outcome = outcome(&results, &sources, poll.is_timed_out());
-        let may_be_named = outcome.as_ref().is_some_and(|(status, _)| *status == ExitStatus::Unknown);
-        let is_final = patience.has_ended(may_be_named) || poll.is_timed_out();
         if let Some((status, words)) = outcome.filter(|_| is_final) {
             print_result(&format!("commit {} {words}", commit.short()))?;
             if status == ExitStatus::TimedOut && !has_moved {
@@ -193,6 +193,14 @@ impl Patience {
     fn has_ended(&mut self, may_change: bool) -> bool {
         self.since = may_change.then(|| self.since.unwrap_or_else(Instant::now));
         self.since.is_none_or(|since| since.elapsed() >= self.time)
+    }
+}
+
+/// An unknown result often ends within seconds, so only the last line says what to do about it.
+fn text_of(result: &ChangeResult, is_last: bool) -> &str {
+    match result {
+        ChangeResult::Unknown(_) if !is_last => "waiting for a sign that the commit is deployed",
+        other => other.text(),
     }
 }
 
@@ -361,7 +369,10 @@ pub fn outcome(
         ChangeResult::NotApplied(_) => "cannot pass until that is applied",
         ChangeResult::Pending(_) => "has no result yet, and the timeout is over",
         ChangeResult::Replaced => "was replaced by a newer commit or another release",
-        ChangeResult::Unknown(_) => "has no known result (see above); to wait for one agent only, name it",
+        ChangeResult::Unknown(_) if results.len() > 1 => {
+            "has no known result for some agents; to wait for one, name it"
+        }
+        ChangeResult::Unknown(_) => "has no known result (see above)",
         ChangeResult::WasLive(_) => "was live",
         ChangeResult::Live(_) => "is live",
     };

@@ -20,7 +20,7 @@ spec:
 const CAUSE: &str = "case \"refund time\" is broken: contains \"5 days\"";
 
 /// A clone in which Serin has reverted the commit of a `release`, and has written its status.
-fn reverted(release: impl Fn(&Clone), waivable: &Value) -> Clone {
+pub(crate) fn reverted(release: impl Fn(&Clone), waivable: &Value) -> Clone {
     reverted_with(release, waivable, |_, revert| json!({"digest": "good", "searched": revert, "revert": revert}))
 }
 

@@ -1,6 +1,6 @@
 //! The commands, run as programs.
 
-mod accept;
+pub(crate) mod accept;
 mod answers;
 mod adoption;
 mod chart;

@@ -129,7 +129,7 @@ fn a_rollback_restores_all_commits_of_the_last_release_and_skips_the_rejected_on
 
     let output = rollback(&clone, &["--yes", "-m", "wrong prices"]);
     assert!(
-        output.code == 0 && output.stderr.contains("release 2 (version 2) returns without a rollout"),
+        output.code == 0 && output.stderr.contains("release 2 (Quote the policy\u{fffd}) returns without a rollout"),
         "{}",
         output.stderr
     );

@@ -193,23 +193,18 @@ async fn the_first_failure_is_reverted_without_a_revision_and_the_cluster_has_ea
 
     // Serin fetches the commit before the tool deploys it.
     let bad = site.push_file(VALUES, "tag: 2.0.0\nhost: shop\n", "a release");
-    let in_clone = ["wait", AGENT, "--in-cluster", "-n", &site.namespace, &kubeconfig];
-    let notes = serin_in(site.clone.directory(), &in_clone).stderr;
-    assert!(notes.contains("to wait for its verdict, add --commit"), "{notes}");
     let wait_for = |directory, revision: &str, code: i32, words: &str| {
-        let timeout = if code == 6 { "--timeout=1s" } else { "--timeout=3m" };
+        let timeout = if code == 7 { "--timeout=1s" } else { "--timeout=3m" };
         let arguments =
             ["wait", AGENT, "--in-cluster", "-n", &site.namespace, timeout, "--commit", revision, &kubeconfig];
         let output = serin_in(directory, &arguments);
         let text = output.stdout + &output.stderr;
         assert!(output.code == code && text.contains(words), "{revision}: {}: {text}", output.code);
     };
-    wait_for(site.clone.directory(), "HEAD", 6, "no result yet");
     wait_for(no_clone.path(), "HEAD", 3, "pass the commit's hash");
-    until("Serin has the commit", || async {
-        serin_in(site.clone.directory(), &["wait", "--timeout=2s"]).stdout.contains("to change the pods")
-    })
-    .await;
+    until("Serin has the commit", || async { serin_in(site.clone.directory(), &["wait", "--timeout=2s"]).code == 7 })
+        .await;
+    wait_for(site.clone.directory(), "HEAD", 7, "kubectl annotate deployment");
     wait("3m", 0, "may not be deployed");
     fail("2.0.0").await;
     wait("3m", 1, "rolled back image bot:2.0.0");
@@ -218,8 +213,8 @@ async fn the_first_failure_is_reverted_without_a_revision_and_the_cluster_has_ea
     wait("3m", 0, "stable runs image bot:1.0.0");
     wait_for(no_clone.path(), &bad[..8], 1, "rolled back image bot:2.0.0");
     site.clone.pull();
-    site.push_file("notes.txt", "later", "an unrelated commit");
-    wait_for(site.clone.directory(), "HEAD", 0, "does not change `revertPaths`");
+    site.push_file("notes.md", "later", "an unrelated commit");
+    wait_for(site.clone.directory(), "HEAD", 0, "changes nothing that your tool deploys");
 
     // The command for a merge with an edit in doubt works as it is printed.
     site.clone.git(&["switch", "--create", "topic"]);
@@ -230,9 +225,10 @@ async fn the_first_failure_is_reverted_without_a_revision_and_the_cluster_has_ea
     site.clone.git(&["push", "origin", "main"]);
     site.announce();
     let merge = &site.tip()[..10];
+    let edit = &site.clone.git(&["rev-parse", "topic"])[..10];
     fail("3.0.0").await;
-    wait("3m", 1, &format!("`host` in {VALUES}; to revert by hand, run `git revert {merge} -m 1`"));
-    site.clone.git(&["revert", merge, "-m", "1"]);
+    wait("3m", 1, &format!("`host` in {VALUES}; to revert by hand, run `git revert {edit}`"));
+    site.clone.git(&["revert", edit]);
     assert_eq!(site.clone.read(VALUES), "tag: 1.0.0\nhost: shop\n");
 
     std::os::unix::fs::symlink("values.yaml", site.clone.path("app/link")).unwrap();
@@ -392,8 +388,7 @@ async fn the_label_of_a_chart_ends_a_wait_and_only_the_field_manager_reveals_arg
     assert_eq!(wait("3m").code, 0);
 
     site.push_file("app/Chart.yaml", "name: bot\nversion: 1.0.1\n", "raise the version");
-    until("Serin has the commit", || async { wait("1s").stdout.contains("waiting for the commit to change the pods") })
-        .await;
+    until("Serin has the commit", || async { wait("1s").code == 7 }).await;
     upgrade("1.0.1").await;
     let live = wait("3m");
     assert!(live.code == 0 && live.stdout.contains("nothing was tested"), "{}", live.stdout);

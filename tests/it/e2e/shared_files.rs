@@ -136,11 +136,11 @@ async fn a_pipeline_that_names_its_commit_gets_the_verdict_right_after_its_upgra
 
     site.push_file(".serin-values.yaml", "replicas: 1\n", "change Serin's own values");
     let of_values = wait("3m");
-    assert!(of_values.code == 0 && !of_values.stderr.contains("it is unknown"), "{}", of_values.stderr);
+    assert!(of_values.code == 0, "{}", of_values.stdout);
 
     site.push_file(SHARED, "tag: 2.0.0\n", "a release");
-    let undeployed = wait("1s");
-    assert!(undeployed.code == 0 && undeployed.stderr.contains("it is unknown whether"), "{}", undeployed.stderr);
+    let undeployed = wait("3m");
+    assert!(undeployed.code == 7 && undeployed.stdout.contains("has not reported the commit"), "{}", undeployed.stdout);
     upgrade("2.0.0").await;
     let paused = wait("15s");
     assert_eq!(paused.code, 6, "{}{}", paused.stdout, paused.stderr);
@@ -149,15 +149,21 @@ async fn a_pipeline_that_names_its_commit_gets_the_verdict_right_after_its_upgra
     let kubeconfig = format!("--kubeconfig={}", site.plane.kubeconfig(User::Admin).display());
     let arguments =
         ["wait", AGENT, "-n", &site.namespace, "--in-cluster", "--commit=HEAD", "--timeout=1s", &kubeconfig];
-    let stale = serin_in(site.clone.directory(), &arguments);
-    assert!(stale.code == 6 && stale.stderr.contains("update the annotation"), "{}{}", stale.stdout, stale.stderr);
+    until("the wait names the annotation", || async {
+        let stale = serin_in(site.clone.directory(), &arguments);
+        stale.code == 6 && stale.stdout.contains("update the annotation")
+    })
+    .await;
+    // Without `--commit`, the live release must not stand in for the commit of the clone.
+    let of_clone = serin_in(site.clone.directory(), &[&arguments[..5], &arguments[6..]].concat());
+    assert!(of_clone.stderr.contains("of this clone is not deployed yet"), "{}", of_clone.stderr);
 
     // The new pods identify the commit, so the annotation is not what the command waits for.
     let [(_, deployment), ..] = app(&site.namespace, AGENT, "3.0.0");
     site.edit("deployments", AGENT, &deployment).await;
     until("the note has ended", || async {
         let output = serin_in(site.clone.directory(), &arguments);
-        output.code == 6 && !output.stderr.contains("update the annotation")
+        output.code == 6 && !output.stdout.contains("update the annotation")
     })
     .await;
 }

@@ -95,7 +95,9 @@ impl Visit {
         assert!(headline.ends_with("m). Then: step 3: analysis quality."), "{headline}");
         browser.until(".timeline [aria-current]", "2. pause 1h").await;
         browser.until("#weight", "Desired 25% Delivered 25%").await;
-        browser.until("#pods", "Stable 1.0.0 3 of 3 ready Candidate 1.1.0 (support:1.1.0) 1 of 1 ready").await;
+        browser
+            .until("#pods", "Stable 1.0.0 3 of 3 pods ready Candidate 1.1.0 (support:1.1.0) 1 of 1 pods ready")
+            .await;
         self.see_the_change().await;
         self.until_marked("#commits", "be generous with refunds").await;
         let links = browser.value("[...document.querySelectorAll('#commits a')].map(it => it.href)").await;

@@ -29,7 +29,7 @@ async fn each_replica_and_serin_ui_show_a_rollout_and_their_pages_send_no_reques
     for port in [leader.into(), standby.into(), ui.page] {
         until_page(port, &path, "Be <del>brief.</del><ins>kind.</ins>").await;
         until_page(port, &path, "a person to resume it").await;
-        until_page(port, &path, "1 of 1 ready").await;
+        until_page(port, &path, "1 of 1 pods ready").await;
         until_page(port, "/", "not applied: typo.yaml").await;
         assert_eq!(get(port, "/agents/kube-system/none").status, 404);
         assert_eq!(get_json(port, &format!("/api{path}"))["rollout"]["deliveredWeight"], 25);

@@ -106,7 +106,7 @@ async fn only_get_and_head_for_loopback_are_answered_and_each_answer_has_the_pol
         ("POST", "localhost", "/", 405, "read-only"),
         ("DELETE", "localhost", "/api/agents/lab/agent-249", 405, "read-only"),
         ("GET", "localhost", "/?page=0", 400, "must be an integer from 1"),
-        ("GET", "localhost", "/api/agents?status=odd", 400, "must be one of person, invalid"),
+        ("GET", "localhost", "/api/agents?status=odd", 400, "must be one of person, rejected, invalid"),
         ("GET", "localhost", "/agents/shop/%3Cb%3E%ff", 404, "shop/&#60;b&#62;"),
         ("GET", "localhost", "/agents/shop/gone/rollouts/..%2Fstatus", 404, "not found"),
         ("GET", "localhost", "/assets/../Cargo.toml", 404, "no page"),

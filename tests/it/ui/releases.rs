@@ -1,6 +1,7 @@
 //! The releases of a followed agent on the page.
 
 use super::{Ui, get, until_page};
+use crate::cli::accept::reverted;
 use crate::cli::releases::{ROLLOUT, with_releases};
 
 #[tokio::test]
@@ -21,4 +22,14 @@ async fn the_change_is_that_between_the_versions_and_the_history_shows_the_relea
     for search in ["shout", &clone.git(&["rev-parse", "HEAD^2"])[..7]] {
         assert!(get(ui.page, &format!("/?q={search}")).body.contains("agents/shop/bot"), "{search}");
     }
+}
+
+#[tokio::test]
+async fn a_rejected_agent_stands_out_and_its_page_begins_with_the_fix() {
+    let clone = reverted(|clone| clone.write("app/prompt.txt", "Shout.\n"), &serde_json::json!([]));
+    let ui = Ui::start(&["--from-git", "--repo", clone.directory().to_str().unwrap()]).await;
+    let list = get(ui.page, "/?status=rejected&q=refund+time").body;
+    assert!(list.split_once("agents/shop/bot").unwrap().1.contains("Rejected</span>"), "{list}");
+    let page = get(ui.page, "/agents/shop/bot").body;
+    assert!(page.find("Fix the cause, and push").unwrap() < page.find("serin retry shop/bot").unwrap(), "{page}");
 }

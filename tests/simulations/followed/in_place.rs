@@ -190,7 +190,7 @@ fn a_release_is_tested_again_if_its_revert_has_not_helped() {
     *app.vendor.lock() = "vague";
     app.release("1.0", "2.0", 30);
     app.release("2.0", "1.0", 30);
-    app.assert(Degraded, "False", "the last good version is back");
+    app.assert(Degraded, "False", "this version was live before");
     *app.vendor.lock() = "";
     app.release("1.0", "2.0", 30);
     app.assert(Healthy, "True", "");

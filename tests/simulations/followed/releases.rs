@@ -179,3 +179,40 @@ fn the_list_has_a_limit_and_git_still_has_the_verdict_on_an_older_commit() {
     app.test.assert_git_wait(&bad, FAILED, "is broken");
     app.test.assert_cluster_wait(&bad, "Unknown(\"the commit is older than");
 }
+
+#[test]
+fn after_a_rollback_of_helm_git_follows_the_cluster_and_the_commit_can_be_deployed_again() {
+    let mut app = AppTest::followed();
+    let mut commits = Vec::new();
+    for [old, new] in ["1.0", "2.0", "3.0"].array_windows() {
+        commits.push(app.commit_tag(old, new));
+        app.apply();
+        app.report(&app.tip(), 400);
+    }
+    app.apply_manifests(&app.rendered(&commits[0]));
+    app.test.run_for(120);
+    let status = wording::view(&app.test).status;
+    assert_eq!(status.last_commit_of(status.previous_release().unwrap()), Some(&commits[0]));
+    assert_eq!(status.release_views()[3].commits, []);
+
+    app.test.add_pod_fault("bot:3.0", json!({"startsIn": 60}));
+    app.deploy(20);
+    app.test.assert_git_wait(&commits[1], None, "");
+    app.test.run_for(120);
+    app.test.assert_git_wait(&commits[1], PASSED, "is live");
+    assert_eq!(wording::view(&app.test).status.release_views()[2].commits, commits[1..]);
+}
+
+#[test]
+fn if_a_return_fails_its_check_a_rollback_leaves_it() {
+    let [mut app, _] = with_argo_cd();
+    for [old, new] in ["1.0", "poor", "1.0"].array_windows() {
+        app.commit_tag(old, new);
+        app.sync(400);
+    }
+    app.commit(TESTS, &tests_for(&["poor"]));
+    app.commit_tag("1.0", "poor");
+    app.sync(200);
+    app.assert(AgentHealth::Degraded, "False", "run `serin rollback prod/agent`");
+    assert_eq!(wording::view(&app.test).status.previous_release().unwrap().number, 3);
+}

@@ -136,8 +136,10 @@ fn failure(agent: &AgentContext<'_>, check: &ReleaseCheck, why: &str) -> StatusP
     let is_stranger = |name: &str| agent.world.app.as_ref().is_some_and(|app| app.has_failing_stranger(name));
     let changed = some_of(check.changed_siblings().into_iter().filter(|name| !is_stranger(name)));
     if check.evidence.follows_rollback {
-        sentences
-            .push("the last good version is back, so look for a migration or a cause outside the release".to_owned());
+        sentences.push(
+            "this version was live before, so look for a migration, a changed test, or a cause outside the release"
+                .to_owned(),
+        );
     } else if !changed.is_empty() {
         sentences.push(format!("it has changed {changed}"));
     }

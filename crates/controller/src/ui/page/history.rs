@@ -93,7 +93,7 @@ impl FigurePlot {
             ProfileFigure::Tokens => "Tokens per case",
             ProfileFigure::Latency => "Latency per case",
             ProfileFigure::Sources => "Sources per case",
-            ProfileFigure::Tools => "Cases with a tool call",
+            ProfileFigure::Tools => "Cases with tools",
         };
         Some(Self { title, highest: figure.show(highest), bars: measured.iter().enumerate().map(bar).collect() })
     }

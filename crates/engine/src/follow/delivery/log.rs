@@ -90,9 +90,9 @@ fn end_previous_version(log: &mut [TrackedChange], seen: &FollowInput<'_>, recor
     for change in log.iter_mut().filter(|change| change.state == ChangeState::Deployed) {
         change.state = ChangeState::Past;
     }
-    // If the tool deploys a rolled-back version again, its commits get the verdict of that release.
+    // If the tool deploys an earlier version again, its commits get the verdict of that release.
     let is_redeployed = |change: &&mut TrackedChange| {
-        seen.state.rolled_back_version(&change.commit).is_some_and(|version| record.digest() == Some(version))
+        seen.state.release_of(&change.commit).is_some_and(|release| record.digest() == Some(&release.digest))
     };
     for change in log.iter_mut().take_while(is_redeployed) {
         change.state = ChangeState::Deployed;

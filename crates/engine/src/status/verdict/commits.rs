@@ -152,7 +152,11 @@ fn of_release(
         if !may_show && !record.is_reverted() {
             return CommitProgress::Unknown;
         }
-        return CommitProgress::Pending { message: with_pod_problem(agent, state, record.awaited_evidence(commit)) };
+        let mut message = record.awaited_evidence(commit);
+        if DeployKind::of(agent) == DeployKind::Annotating && !record.is_reverted() {
+            message += &format!("; if it is deployed, update the annotation {REVISION_ANNOTATION}");
+        }
+        return CommitProgress::Pending { message: with_pod_problem(agent, state, message) };
     }
     // A partial release hides the verdict on the recorded version.
     let is_live = change.is_undeployed() || change.state == ChangeState::Deployed && record.delivery.partial.is_none();
