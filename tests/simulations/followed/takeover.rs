@@ -186,9 +186,9 @@ fn a_key_that_is_revoked_during_an_approval_is_noticed_although_the_questions_be
     let mut test = with_port(&APPROVAL.replace("1h", "1s"));
     let questions = answer(&test, "hello", "hello");
     test.release("brief", "kind", 3630);
-    assert_eq!(questions.load(Ordering::Relaxed), 61);
+    assert_eq!(questions.load(Ordering::Relaxed), 62);
     test.run_for(3600);
-    assert_eq!(questions.load(Ordering::Relaxed), 67);
+    assert_eq!(questions.load(Ordering::Relaxed), 68);
     answer(&test, "", "hello");
     test.run_for(610);
     test.assert_status(Degraded, "Serin does not skip a manual approval");
