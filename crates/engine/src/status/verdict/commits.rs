@@ -154,7 +154,7 @@ fn of_release(
         }
         let mut message = record.awaited_evidence(commit);
         if DeployKind::of(agent) == DeployKind::Annotating && !record.is_reverted() {
-            message += &format!("; if it is deployed, update the annotation {REVISION_ANNOTATION}");
+            message = format!("{message}; if it is deployed, update the annotation {REVISION_ANNOTATION}");
         }
         return CommitProgress::Pending { message: with_pod_problem(agent, state, message) };
     }
