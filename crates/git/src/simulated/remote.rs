@@ -28,7 +28,7 @@ pub(super) struct ServerState {
 }
 
 impl ServerState {
-    /// Notifies the streams of [`Repository::changes`], and removes closed ones.
+    /// Notifies the streams of [`crate::Repository::changes`], and removes closed ones.
     pub(super) fn wake(&mut self) {
         self.readers.retain_mut(|reader| match reader.try_send(()) {
             Ok(()) => true,
