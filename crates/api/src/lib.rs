@@ -37,6 +37,7 @@ pub mod reader;
 pub mod references;
 pub mod routing;
 pub mod siblings;
+pub mod start_fault;
 pub mod switches;
 pub mod version;
 pub mod waiver;

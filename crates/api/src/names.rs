@@ -162,6 +162,9 @@ pub const WORKLOAD_LABEL: &str = "serin.dev/agent";
 pub const PORT_ANNOTATION: &str = "serin.dev/port";
 /// Annotation on the pods of a followed Deployment: identifies its last restart.
 pub const RESTART_ANNOTATION: &str = "serin.dev/restart";
+
+/// How the [`VERSION_ANNOTATION`] of the canary Deployment begins while it runs a control.
+pub const CONTROL_PREFIX: &str = "control-";
 /// Annotation on the pods of a followed Deployment: the containers whose `imagePullPolicy` Serin
 /// has changed from `Always` to `IfNotPresent`, separated by commas.
 pub const PINNED_ANNOTATION: &str = "serin.dev/pinned";

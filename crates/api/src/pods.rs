@@ -96,6 +96,11 @@ pub fn created(object: &Object) -> Timestamp {
     object.at("/metadata/creationTimestamp").and_then(time).unwrap_or(Timestamp::MIN)
 }
 
+/// The last write to an object, by the clock of the API server.
+pub fn last_write(object: &Object) -> Option<Timestamp> {
+    object.at("/metadata/managedFields")?.as_array()?.iter().filter_map(|entry| time(&entry["time"])).max()
+}
+
 /// A time of Kubernetes.
 pub fn time(value: &Value) -> Option<Timestamp> {
     value.as_str()?.parse().ok()

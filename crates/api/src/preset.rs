@@ -35,6 +35,8 @@ pub enum Preset {
 pub struct Safeguards {
     /// How long pods of a candidate may definitely fail. `None`: for the progress deadline.
     pub failure_deadline: Option<SignedDuration>,
+    /// Whether a rejection needs proof and a control. Without them, the release is held.
+    pub needs_proof: bool,
     /// Whether a candidate that cannot be measured loses its traffic.
     pub withholds_traffic: bool,
     /// Whether the content of the objects that the pods read is part of a version.
@@ -98,6 +100,7 @@ impl Preset {
             Self::None => Safeguards::default(),
             Self::Safe => Safeguards {
                 failure_deadline: Some(FAILURE_DEADLINE),
+                needs_proof: true,
                 withholds_traffic: true,
                 includes_content: true,
                 needs_git: true,

@@ -92,6 +92,21 @@ pub trait ClusterReader: Send + Sync {
         self.list_labelled(kind, namespace, label).await
     }
 
+    /// Like [`Self::get`], but never from a watch.
+    async fn get_from_server(&self, key: &ObjectKey) -> Result<Option<Arc<Object>>, ClusterError> {
+        self.get(key).await
+    }
+
+    /// Like [`Self::list_labelled`], but never from a watch or a cache.
+    async fn list_labelled_from_server(
+        &self,
+        kind: &Kind,
+        namespace: Option<&str>,
+        label: (&str, &str),
+    ) -> Result<Vec<Arc<Object>>, ClusterError> {
+        self.list_labelled(kind, namespace, label).await
+    }
+
     /// Whether reads show the current state. `false` while the watch is down: an object that looks
     /// unchanged may have changed. Call this before the read that depends on it.
     fn is_current(&self, kind: &Kind, namespace: &str) -> bool;

@@ -14,9 +14,11 @@ use crate::input::world::World;
 use crate::plan::Plan;
 use crate::routing;
 use crate::routing::{ROUTERS, RoutedAgent, SeenRoutes};
+use crate::rules::control;
 use crate::rules::outcome::Transition;
 use crate::rules::waiting::{Awaited, WaitReason};
 use crate::rules::{decision, holds, in_place, pods, replicas, transition};
+use crate::state::recorded::RolloutState;
 use crate::status;
 use crate::status::BEING_DELETED;
 use crate::status::report;
@@ -32,8 +34,11 @@ use serin_api::switches::{emergency_abort, is_suspended, suspension};
 use serin_api::workload::RolloutMode;
 use serin_api::{FieldError, preset};
 use serin_base::ids::CommitSha;
+use serin_base::object::ObjectKey;
 use serin_manifest::decision::Decision;
+use serin_manifest::decision::RollbackReason;
 use serin_measurement::request::{MeasurementRequest, UpcomingMeasurement};
+use std::collections::BTreeSet;
 
 /// What to do about one agent.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -63,6 +68,12 @@ pub struct Evaluation {
     pub adds_only_measurements: bool,
     /// Whether the agent needs another evaluation after the next fetch.
     pub awaits_fetch: bool,
+    /// If there are any, this evaluation does not count. Evaluate again with
+    /// [`World::secret_writes`].
+    pub secrets_to_read: BTreeSet<ObjectKey>,
+    /// Whether it fails the candidate for its pods. A watch can die in silence, so read them from
+    /// the API server, and evaluate again.
+    pub blames_pods: bool,
 }
 
 /// Decides what to do about one agent.
@@ -99,8 +110,10 @@ fn evaluate_canaries(agent: AgentContext<'_>) -> Evaluation {
 
     let mut plan = Plan::default();
     let is_missing = plan_record(&agent, &next, in_summary, &mut plan);
-    let targets = replicas::targets(&agent, rollout, &next.state.pods);
-    let problems = workloads::plan(&agent, &next.state, targets, &mut plan);
+    let lone_pod = control::lone_pod(&agent, &next.state);
+    let carried_out = next.state.as_carried_out();
+    let targets = replicas::targets(&agent, carried_out.active.as_ref(), &next.state.pods, lone_pod.as_ref());
+    let problems = workloads::plan(&agent, &carried_out, targets, lone_pod.as_ref(), &mut plan);
     let decision = decision.and_then(|decision| commit_or_patch(&agent, decision, &mut plan));
     let problem = problems.routes.as_ref().filter(|_| rollout.is_some()).or(problems.candidate.as_ref());
     let report = report::report(&agent, &next, decision.as_ref(), problem);
@@ -115,6 +128,8 @@ fn evaluate_canaries(agent: AgentContext<'_>) -> Evaluation {
     let wake_at = wake_at.into_iter().flatten().min();
     let adds_only_measurements = adds_only_measurements(&next.facts, &plan);
     let awaits_fetch = holds::awaits_fetch(&agent, &next);
+    let secrets_to_read = control::secrets_to_read(&agent);
+    let blames_pods = blames_pods(&agent, &next);
     let Transition { facts, measurements, upcoming, .. } = next;
     Evaluation {
         plan,
@@ -127,7 +142,17 @@ fn evaluate_canaries(agent: AgentContext<'_>) -> Evaluation {
         has_only_current_pods: agent.has_only_current_pods(),
         adds_only_measurements,
         awaits_fetch,
+        secrets_to_read,
+        blames_pods,
     }
+}
+
+fn blames_pods(agent: &AgentContext<'_>, next: &Transition) -> bool {
+    let is_of_pods = |state: &RolloutState| {
+        state.pods.timers.failure.as_ref().is_some_and(|failure| failure.reason == RollbackReason::PodUnhealthy)
+    };
+    let is_rejection = |fact: &Fact| matches!(fact, Fact::RolledBack { reason: RollbackReason::PodUnhealthy, .. });
+    is_of_pods(&next.state) && !is_of_pods(&agent.state) || next.facts.iter().any(is_rejection)
 }
 
 /// Another tool runs the pods, so the plan has only the state and the status.

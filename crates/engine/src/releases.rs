@@ -58,9 +58,8 @@ fn new_version<'a>(agent: &AgentContext<'_>, state: &'a RolloutState) -> Option<
         let deployed = state.followed.as_ref()?.digest();
         return deployed.filter(|digest| last.is_none_or(|last| last.digest != **digest));
     }
-    let is_open = |digest: &Digest| {
-        state.releases.iter().any(|release| release.digest == *digest && release.outcome == ReleaseOutcome::InProgress)
-    };
+    let is_open =
+        |digest: &Digest| state.releases.iter().any(|release| release.digest == *digest && release.outcome.is_open());
     if let Some(rollout) = &state.active {
         let digest = &rollout.candidate.digest;
         return (state.release_by(&rollout.id).is_none() && !is_open(digest)).then_some(digest);
@@ -188,7 +187,7 @@ fn release_before_revert(state: &RolloutState, candidate: &Version, namespace: &
 
 fn decide_all(agent: &AgentContext<'_>, state: &mut RolloutState) {
     for index in 0..state.releases.len() {
-        if state.releases[index].outcome == ReleaseOutcome::InProgress {
+        if state.releases[index].outcome.is_open() {
             state.releases[index] = decided(agent, state, &state.releases[index]);
             forget_undone_revert(state, index);
         }
@@ -208,7 +207,10 @@ fn forget_undone_revert(state: &mut RolloutState, index: usize) {
 
 /// A `release` in progress, with the outcome that it has now.
 fn decided(agent: &AgentContext<'_>, state: &RolloutState, release: &Release) -> Release {
-    let mut release = Release { outcome: outcome_of(agent, state, release), ..release.clone() };
+    let mut release = Release { outcome: outcome_of(agent, state, release), cause: String::new(), ..release.clone() };
+    if let Some(hold) = state.hold().filter(|_| release.outcome == ReleaseOutcome::Held) {
+        release.cause = shorten(&hold.to_string(), MAX_CAUSE);
+    }
     if let Some(rejected) = state.rejection(&release.digest).filter(|_| release.outcome == ReleaseOutcome::Rejected) {
         release.cause = shorten(&rejected.summary(), MAX_CAUSE);
         release.rollout = Some(rejected.rollout.clone());
@@ -235,6 +237,7 @@ fn outcome_of(agent: &AgentContext<'_>, state: &RolloutState, release: &Release)
     let is_stable = agent.stable.digest == *digest;
     let rolled_back = match (phase, result) {
         (Some(Phase::RollingBack { reason }), _) if !is_stable => Some(*reason),
+        (Some(_), _) if state.hold().is_some() => return ReleaseOutcome::Held,
         (Some(_), _) => return ReleaseOutcome::InProgress,
         (None, Some(result)) if result.rolled_back.is_none() => return ReleaseOutcome::Promoted,
         (None, result) => result.and_then(|result| result.rolled_back),

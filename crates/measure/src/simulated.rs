@@ -40,6 +40,8 @@ pub struct SimulatedMetrics {
     pub lacks_data: AtomicBool,
     /// If set, the result of each test message to stable. An answer cannot express a 4xx status.
     pub stable_reply: Mutex<Option<StableReply>>,
+    /// If set, what each pod of the canary Deployment answers, as after a mistyped Secret.
+    pub answer_of_new_pods: Mutex<Option<String>>,
 }
 
 /// Each byte is a token.
@@ -69,6 +71,7 @@ impl SimulatedMetrics {
             answers: Mutex::default(),
             lacks_data: AtomicBool::default(),
             stable_reply: Mutex::default(),
+            answer_of_new_pods: Mutex::default(),
         }
     }
 
@@ -95,8 +98,13 @@ impl SimulatedMetrics {
         let answers = self.answers.lock().clone();
         let count = match (&request.quantity, answers) {
             (MeasuredQuantity::Conversations(cases), Some(answers)) => {
-                let [candidate, stable] =
-                    [AgentSide::Candidate, AgentSide::Stable].map(|side| ScriptedAgent(answers.clone(), side));
+                let is_control = cases.purpose == ConversationPurpose::Control;
+                let version = if is_control { AgentSide::Stable } else { AgentSide::Candidate };
+                let candidate = match self.answer_of_new_pods.lock().clone() {
+                    Some(answer) => ScriptedAgent(Arc::new(move |_, _| answer.clone()), version),
+                    None => ScriptedAgent(answers.clone(), version),
+                };
+                let stable = ScriptedAgent(answers, AgentSide::Stable);
                 // A script has no outages, and its conversations take no time.
                 let bursts = ErrorBursts::Counted;
                 let parties = ConversationParties { candidate: &candidate, stable: &stable, judge: None, bursts };

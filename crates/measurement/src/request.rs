@@ -108,6 +108,8 @@ pub struct ConversationRequest {
     pub purpose: ConversationPurpose,
     /// The case that a question to stable is about.
     pub suspect: Option<SuspectCase>,
+    /// The cases that a control gets.
+    pub control_cases: Option<ControlCases>,
     pub query: ConversationQuery,
     pub protocol: ChatProtocol,
     /// The names of the agent's Service, for an app that checks the `Host` header.
@@ -158,10 +160,20 @@ pub enum ConversationPurpose {
     InPlace,
     /// The same outside a rollout, without the cases that must not be repeated.
     ReleaseCheck,
+    /// Whether a new pod of stable, in the canary Deployment, passes what the running ones pass.
+    Control,
     /// Whether stable answers any of so many messages, while the candidate answers all.
     StableBesideCandidate { messages: usize },
     /// Whether stable answers any of so many messages. `was_tested`: they have worked with it.
     StableAlone { messages: usize, was_tested: bool },
+}
+
+/// The cases that the candidate has failed. A control gets those that may be repeated.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ControlCases {
+    pub names: BTreeSet<String>,
+    /// Whether they alone show the failure. If not, the control gets some other cases too.
+    pub is_complete: bool,
 }
 
 /// The result of a question to stable.

@@ -157,7 +157,7 @@ impl CommittedChange {
         if status.rollout.as_ref().is_some_and(|rollout| is_meant(&rollout.id)) || retried.is_some() && last.is_none() {
             let is_own = status.rollout.as_ref().is_some_and(|rollout| is_meant(&rollout.id));
             let has_failed = is_own
-                && (status.keeps_failed_candidate() || status.has_release_problem())
+                && (status.keeps_failed_candidate() || status.has_release_problem() || status.is_held_for_review())
                 && changed(PROMOTE_ANNOTATION).is_none();
             let result = if has_failed { ChangeResult::Kept } else { ChangeResult::Pending };
             let message = status.without_rejection(&status.message);
@@ -219,7 +219,7 @@ pub(super) fn history_result(history: &RolloutHistory, status: &AgentStatus) -> 
     let is_ahead = history.outcome == Some(RolloutOutcome::RolledBack) && status.phase != PhaseName::RollingBack;
     if (end.is_none() || is_ahead) && status.rollout.as_ref().is_some_and(|rollout| rollout.id == history.rollout) {
         let text = format!("{candidate}: {}", status.message);
-        return Some(if status.keeps_failed_candidate() {
+        return Some(if status.keeps_failed_candidate() || status.is_held_for_review() {
             ChangeResult::Kept(text)
         } else {
             ChangeResult::Pending(text)

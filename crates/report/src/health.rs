@@ -5,12 +5,15 @@ use serde::de::DeserializeOwned;
 use crate::AgentCondition;
 use crate::status::AgentStatus;
 use serin_api::conditions::{AgentHealth, ConditionType, Reason};
+use serin_engine::state::hold::HoldKind;
 use serin_engine::status::verdict::{ReleaseVerdict, VerdictCause};
 
 impl AgentStatus {
     /// The health of the agent, as far as its conditions show it.
     pub fn health(&self) -> AgentHealth {
         let rollout = match &self.rollout {
+            _ if self.is_held_for_review() => AgentHealth::Paused,
+            Some(_) if self.details.hold.is_some() => AgentHealth::Progressing,
             Some(rollout) if rollout.is_paused => AgentHealth::Paused,
             Some(_) => AgentHealth::Progressing,
             None if self.conditions.is_empty() || self.has_conditions_of_rollout() => AgentHealth::Progressing,
@@ -76,6 +79,10 @@ impl AgentStatus {
     /// Whether the candidate has failed, and is kept because stable is broken.
     pub fn keeps_failed_candidate(&self) -> bool {
         self.verdict().is_some_and(|verdict| verdict.cause == VerdictCause::FailureKept)
+    }
+
+    pub fn is_held_for_review(&self) -> bool {
+        self.details.hold == Some(HoldKind::Review)
     }
 
     /// The conditions that say that something is wrong.

@@ -14,6 +14,7 @@ use serin_engine::Deployment;
 use serin_engine::rules::waiting::WaitCause;
 use serin_engine::state::PodProgress;
 use serin_engine::state::active::{Phase, StepProgress};
+use serin_engine::state::hold::HoldKind;
 use serin_engine::state::recorded::RolloutState;
 use serin_engine::status::details::StatusDetails;
 use serin_engine::status::waits_for::WaitsFor;
@@ -66,8 +67,14 @@ pub(super) fn next_event(
     if emergency_abort(agent, &rollout.id).is_some() {
         return event(None, "rollback, when Serin processes the abort annotation, unless the promotion has begun");
     }
-    if state.pods.timers.failure.is_some() {
-        return event(None, "rollback, once stable is known to work");
+    match (state.hold().map(|hold| hold.kind), &state.pods.timers.failure) {
+        (Some(HoldKind::Fault), _) => return event(None, "the release goes on by itself, when the fault has ended"),
+        (Some(HoldKind::Review), _) => return event(None, "a person decides, or a newer release replaces this one"),
+        (None, Some(failure)) if failure.has_control() => {
+            return event(None, "rollback, once a new pod of stable has passed");
+        }
+        (None, Some(_)) => return event(None, "rollback, once stable is known to work"),
+        (None, None) => {}
     }
     if candidate.is_none() && rollout.routing.bypasses_service() && *pods == PodProgress::Starting {
         return event(None, "the candidate starts, after the gateway has accepted the route");

@@ -342,6 +342,19 @@ impl ClusterReader for ApiServer {
         self.request_list(kind, namespace, ListParams::default().labels(&format!("{name}={value}")).match_any()).await
     }
 
+    async fn get_from_server(&self, key: &ObjectKey) -> Result<Option<Arc<Object>>, ClusterError> {
+        self.request_object(key).await
+    }
+
+    async fn list_labelled_from_server(
+        &self,
+        kind: &Kind,
+        namespace: Option<&str>,
+        (name, value): (&str, &str),
+    ) -> Result<Vec<Arc<Object>>, ClusterError> {
+        self.request_list(kind, namespace, ListParams::default().labels(&format!("{name}={value}"))).await
+    }
+
     fn is_current(&self, kind: &Kind, namespace: &str) -> bool {
         self.informers(kind, Some(namespace)).iter().all(|informer| informer.is_current())
     }

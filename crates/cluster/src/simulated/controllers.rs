@@ -13,7 +13,9 @@ use super::pods::{PodFault, SimulatedGate, SimulatedPod, with_owner};
 use super::room::{self, QuotaRefusal, TerminatingPod};
 use super::store::ClusterState;
 use super::{PodView, gateway};
+use serin_api::names::CONTROL_PREFIX;
 use serin_api::names::{AGENT_LABEL, TRACK_LABEL, TRAFFIC_GATE, VERSION_ANNOTATION, WORKLOAD_LABEL};
+use serin_api::workload::stable_name;
 use serin_api::workload::{STATEFUL_SET, TESTED_KINDS, has_traffic_gate};
 use serin_base::object::{Kind, Object, ObjectKey, Part};
 
@@ -108,6 +110,17 @@ fn advance_deployments(state: &mut ClusterState, now: Timestamp) -> Option<Times
         match key.cloned() {
             Some(key) => sync(state, &key, time),
             None => end_pods(state, time),
+        }
+    }
+}
+
+/// See [`super::SimulatedCluster::end_pod_fault`].
+pub(super) fn end_pod_fault(state: &mut ClusterState, fault: &ObjectKey, now: Timestamp) {
+    for (key, workload) in state.workloads.iter_mut().filter(|(key, _)| key.namespace == fault.namespace) {
+        workload.pods_mut().for_each(|pod| pod.end_fault(&fault.name, now));
+        // A ReplicaSet whose pods are refused waits for its next attempt.
+        if workload.refusal.is_none() {
+            state.dirty.insert(key.clone(), now);
         }
     }
 }
@@ -207,7 +220,8 @@ fn sync(state: &mut ClusterState, key: &ObjectKey, now: Timestamp) {
     let Some((live, uid)) = live.as_ref().zip(uid) else { return };
     let (spec, mut quota) = (DeploymentSpec::of(live), room::in_quota(state, &key.namespace));
     let faults = PodFault::all(state, &key.namespace);
-    let of_fault = PodFault::of_template(&faults, &live.spec()["template"]).room(state, &key.namespace);
+    let fault = PodFault::of_template(&faults, &live.spec()["template"]);
+    let of_fault = fault.room(state, &key.namespace);
     quota = quota.into_iter().chain(of_fault).min();
     let mut workload = state.workloads.remove(key).unwrap_or_else(|| DeploymentState::new(uid, now));
     if !spec.is_paused || workload.sets.is_empty() {
@@ -216,6 +230,7 @@ fn sync(state: &mut ClusterState, key: &ObjectKey, now: Timestamp) {
     workload.pods_mut().for_each(|pod| pod.advance(now));
     // Nodes are counted without this Deployment, whose pods come and go in each step.
     let places = room::on_nodes(state);
+    let scripted = scripted_key(state, key, live);
     let (mut created, mut is_refused) = (0, false);
     let mut create = |set: &ReplicaSet, number| {
         is_refused = quota == Some(0);
@@ -223,7 +238,8 @@ fn sync(state: &mut ClusterState, key: &ObjectKey, now: Timestamp) {
         created += u32::from(!is_refused);
         let name = format!("{}-{}-{number}", key.name, set.revision);
         let (script, fault) = (&state.pod_script, PodFault::of_template(&faults, &set.template));
-        let mut pod = (!is_refused).then(|| SimulatedPod::new(name, number, script(key, &set.template), fault, now))?;
+        let mut pod =
+            (!is_refused).then(|| SimulatedPod::new(name, number, script(&scripted, &set.template), fault, now))?;
         pod.gate = has_traffic_gate(&set.template["spec"]).then_some(SimulatedGate { is_open: false, since: now });
         Some(pod)
     };
@@ -233,7 +249,7 @@ fn sync(state: &mut ClusterState, key: &ObjectKey, now: Timestamp) {
             break;
         }
     }
-    workload.refusal = is_refused.then(|| QuotaRefusal::after(workload.refusal, created, now));
+    workload.refusal = is_refused.then(|| QuotaRefusal::after(workload.refusal.as_ref(), fault.message, created, now));
     terminate(state, &mut workload, key, now);
     workload.update_status(&spec, key, now);
     (workload.synced_at, workload.next_event_at) = (now, workload.next_event(&spec, now));
@@ -256,6 +272,16 @@ fn schedule(workload: &mut DeploymentState, places: Option<usize>, now: Timestam
         places.saturating_sub(workload.pods().filter(|pod| pod.is_scheduled()).count() + deleted.count())
     });
     workload.pods_mut().filter(|pod| !pod.is_scheduled()).take(free).for_each(|pod| pod.schedule(now));
+}
+
+/// The Deployment whose script the pods of a `live` one follow. A control is a pod of stable.
+fn scripted_key(state: &ClusterState, key: &ObjectKey, live: &Object) -> ObjectKey {
+    let is_control = live.annotation(VERSION_ANNOTATION).is_some_and(|version| version.starts_with(CONTROL_PREFIX));
+    let agent = key.name.strip_suffix("-canary").filter(|_| is_control);
+    match agent.and_then(|name| state.current(&ObjectKey::new(Kind::AGENT_RUNTIME, &key.namespace, name))) {
+        Some(agent) => ObjectKey::new(Kind::DEPLOYMENT, &key.namespace, stable_name(&agent)),
+        None => key.clone(),
+    }
 }
 
 /// Lets the pods that a Deployment has deleted terminate.
@@ -462,7 +488,7 @@ impl DeploymentState {
         let of_pods = self.pods().flat_map(|pod| pod.events(spec.min_ready));
         let deadline = spec.deadline.filter(|_| self.is_timed(spec));
         let deadline = deadline.and_then(|deadline| self.progress_since.saturating_add(deadline).ok());
-        of_pods.chain(deadline).chain(self.refusal.map(|it| it.retry_at)).filter(|time| *time > now).min()
+        of_pods.chain(deadline).chain(self.refusal.as_ref().map(|it| it.retry_at)).filter(|time| *time > now).min()
     }
 
     fn to_status(&self, observed: i64) -> Value {
@@ -489,7 +515,7 @@ impl DeploymentState {
                     "lastUpdateTime": seconds(condition.updated), "lastTransitionTime": seconds(condition.since)
                 })
             })
-            .chain(self.refusal.map(QuotaRefusal::to_condition))
+            .chain(self.refusal.as_ref().map(QuotaRefusal::to_condition))
             .collect();
         status["conditions"] = conditions.into();
         status

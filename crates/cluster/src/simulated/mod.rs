@@ -79,7 +79,7 @@ pub struct PodView {
     /// The revision of the Deployment that it was created for.
     pub template_revision: u64,
     /// When it was created.
-    pub(crate) created: Timestamp,
+    pub created: Timestamp,
     /// Whether it is available.
     pub is_available: bool,
 }
@@ -177,6 +177,12 @@ impl SimulatedCluster {
         controllers::fail_pods(&mut self.state.lock(), deployment, count, self.clock.now())
     }
 
+    /// Deletes a `PodFault`, and lets its pods start at the kubelet's next attempt.
+    pub fn end_pod_fault(&self, fault: &ObjectKey) {
+        self.delete_by_hand("test", fault);
+        controllers::end_pod_fault(&mut self.state.lock(), fault, self.clock.now());
+    }
+
     /// Makes all pods of a Deployment ready, also those that never were.
     pub fn recover_pods(&self, deployment: &ObjectKey) {
         controllers::recover_pods(&mut self.state.lock(), deployment, self.clock.now());
@@ -212,6 +218,7 @@ impl SimulatedCluster {
         state.fault_rule = None;
         state.delivery_rule = None;
         state.unwatched.clear();
+        state.stale_pods = None;
         state.set_lag(0);
     }
 
@@ -219,6 +226,14 @@ impl SimulatedCluster {
     /// an older state than before.
     pub fn set_lag(&self, writes: u64) {
         self.state.lock().set_lag(writes);
+    }
+
+    /// Lets the watches die in silence: readers keep the pods with this `label` as they are now,
+    /// and see no further write of others. [`Self::clear_faults`] ends that.
+    pub fn silence_watches(&self, label: (&str, &str)) {
+        let mut state = self.state.lock();
+        state.stale_pods = Some(controllers::pod_objects(&state, None, label));
+        state.set_lag(u64::from(u32::MAX));
     }
 
     /// Shows all writes so far to readers.
@@ -471,6 +486,23 @@ impl ClusterReader for SimulatedCluster {
     }
 
     async fn list_labelled(
+        &self,
+        kind: &Kind,
+        namespace: Option<&str>,
+        label: (&str, &str),
+    ) -> Result<Vec<Arc<Object>>, ClusterError> {
+        let stale_pods = self.state.lock().stale_pods.clone().filter(|_| *kind == Kind::POD);
+        match stale_pods {
+            Some(pods) => Ok(with_label(pods, label)),
+            None => self.list_labelled_from_server(kind, namespace, label).await,
+        }
+    }
+
+    async fn get_from_server(&self, key: &ObjectKey) -> Result<Option<Arc<Object>>, ClusterError> {
+        self.call(Verb::Get, key, |state, _| Ok(state.current(key)))
+    }
+
+    async fn list_labelled_from_server(
         &self,
         kind: &Kind,
         namespace: Option<&str>,

@@ -25,12 +25,17 @@ const LONGEST_BACK_OFF: SignedDuration = SignedDuration::from_mins(5);
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(super) struct PodFault {
+    #[serde(skip)]
+    name: String,
     /// Only pods whose template has this text.
     template_contains: String,
     /// How much longer a container needs to become ready.
     starts_in: u32,
     /// The reason with which its container waits for ever, such as `ImagePullBackOff`.
     waits: Option<String>,
+    /// The message of the kubelet, or of the API server with a `quota`. By default, an image that
+    /// cannot be pulled does not exist.
+    pub(super) message: Option<String>,
     /// How many of these pods a quota allows, as for a resource that only they request.
     quota: Option<usize>,
     /// How long a deleted pod terminates.
@@ -68,7 +73,10 @@ impl PodFault {
     /// The faults of a namespace.
     pub(super) fn all(state: &ClusterState, namespace: &str) -> Vec<Self> {
         let kind = Kind::from_api_version("simulation.serin.dev/v1alpha1", "PodFault");
-        state.all_current(&kind, namespace).filter_map(|fault| Self::deserialize(fault.spec()).ok()).collect()
+        state
+            .all_current(&kind, namespace)
+            .filter_map(|fault| Some(Self { name: fault.name().to_owned(), ..Self::deserialize(fault.spec()).ok()? }))
+            .collect()
     }
 
     /// How many more pods its quota allows in the namespace. `None`: it has no quota.
@@ -125,7 +133,6 @@ struct Restart {
 impl SimulatedPod {
     /// A pod that is not scheduled yet.
     pub(super) fn new(name: String, number: u64, behaviour: PodBehaviour, fault: PodFault, now: Timestamp) -> Self {
-        let behaviour = if fault.waits.is_some() { PodBehaviour::NeverReady } else { behaviour };
         let start = match behaviour {
             PodBehaviour::ReadyAfter(delay) => Some(delay + duration(fault.starts_in)),
             PodBehaviour::NeverReady => None,
@@ -152,6 +159,19 @@ impl SimulatedPod {
 
     pub(super) fn schedule(&mut self, now: Timestamp) {
         (self.scheduled, self.ready_at) = (Some(now), self.start.map(|start| after(now, start)));
+        self.ready_at.take_if(|_| self.fault.waits.is_some());
+    }
+
+    /// Lets the next start of its container succeed, if it has the fault with this `name`.
+    pub(super) fn end_fault(&mut self, name: &str, now: Timestamp) {
+        if self.fault.name != name {
+            return;
+        }
+        // A container that waits for its restart has no outage after that.
+        self.fault.times = Some(0);
+        if self.fault.waits.take().is_some() && self.is_scheduled() {
+            self.schedule(now);
+        }
     }
 
     pub(super) fn is_ready(&self, now: Timestamp) -> bool {
@@ -304,7 +324,9 @@ impl SimulatedPod {
         let running = |since| json!({"running": {"startedAt": seconds(since)}});
         let mut status = json!({"ready": self.is_ready(now), "restartCount": 0, "state": running(scheduled)});
         if let Some(reason) = &self.fault.waits {
-            status["state"] = json!({"waiting": {"reason": reason}});
+            let not_found = reason.contains("ImagePull").then_some("failed to resolve reference: not found");
+            status["state"] =
+                json!({"waiting": {"reason": reason, "message": self.fault.message.as_deref().or(not_found)}});
         }
         let (Some(restart), Some((count, since))) = (self.restart(), self.outages) else { return status };
         let run = duration(self.fault.fails_after) + self.start.unwrap_or_default();

@@ -52,8 +52,10 @@ fn pods(object: &Object, pointer: &str) -> Option<usize> {
 }
 
 /// A quota refuses the pods of a ReplicaSet, which does not notice when room becomes free.
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 pub(super) struct QuotaRefusal {
+    /// In place of the message of a quota.
+    message: Option<String>,
     since: Timestamp,
     failures: u32,
     pub(super) retry_at: Timestamp,
@@ -61,17 +63,17 @@ pub(super) struct QuotaRefusal {
 
 impl QuotaRefusal {
     /// The refusal after one more attempt, in which the quota has accepted `created` pods.
-    pub(super) fn after(before: Option<Self>, created: u32, now: Timestamp) -> Self {
+    pub(super) fn after(before: Option<&Self>, message: Option<String>, created: u32, now: Timestamp) -> Self {
         let failures = before.map_or(FAST_RETRIES, |it| it.failures + 1) + created * RETRIES_FOR_A_POD;
         let delay = (FIRST_RETRY * (1 << failures.min(18))).min(LONGEST_RETRY);
-        Self { since: before.map_or(now, |it| it.since), failures, retry_at: after(now, delay) }
+        Self { message, since: before.map_or(now, |it| it.since), failures, retry_at: after(now, delay) }
     }
 
     /// The condition of the Deployment.
-    pub(super) fn to_condition(self) -> Value {
+    pub(super) fn to_condition(&self) -> Value {
         json!({
             "type": "ReplicaFailure", "status": "True", "reason": "FailedCreate",
-            "message": "pods are forbidden: exceeded quota: pods, requested: pods=1",
+            "message": self.message.as_deref().unwrap_or("pods are forbidden: exceeded quota: pods, requested: pods=1"),
             "lastUpdateTime": seconds(self.since), "lastTransitionTime": seconds(self.since)
         })
     }

@@ -57,6 +57,8 @@ pub(super) struct ClusterState {
     pub(super) objects: BTreeMap<ObjectKey, Stored>,
     pub(super) workloads: BTreeMap<ObjectKey, DeploymentState>,
     pub(super) terminating: Vec<TerminatingPod>,
+    /// What a dead watch shows in place of the pods.
+    pub(super) stale_pods: Option<Vec<Arc<Object>>>,
     /// Changed Deployments that the controller has not processed, with the time of the change.
     pub(super) dirty: BTreeMap<ObjectKey, Timestamp>,
     /// The time of the next event of each Deployment. An entry that differs from its
@@ -96,6 +98,7 @@ impl ClusterState {
             objects: BTreeMap::new(),
             workloads: BTreeMap::new(),
             terminating: Vec::new(),
+            stale_pods: None,
             dirty: BTreeMap::new(),
             due: BTreeSet::new(),
             ownership: Ownership::default(),

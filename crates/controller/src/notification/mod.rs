@@ -21,7 +21,7 @@ pub use sender::HttpSender;
 pub enum NotificationEvent {
     /// A rollout has started.
     Started,
-    /// It waits for a person: in a pause without an end, or for a review.
+    /// It is held, or waits for a person: in a pause without an end, or for a review.
     Waiting,
     /// It was promoted.
     Promoted,

@@ -12,8 +12,10 @@ use serin_api::duration::after;
 use serin_api::names::{REVISION_HASH_LABEL, TEMPLATE_HASH_LABEL};
 use serin_api::pods::{created, has_broken_container, time, why_failing};
 use serin_api::siblings::workload_name;
+use serin_api::start_fault::StartFault;
 use serin_api::workload::STATEFUL_SET;
 use serin_base::object::Object;
+use serin_base::object::items;
 use serin_workload::AgentSide;
 
 /// A pod without a readiness probe is ready before its first crash.
@@ -71,7 +73,12 @@ pub(crate) enum UpdateProgress {
         why: String,
         since: Timestamp,
     },
-    /// A new pod cannot start, or keeps crashing.
+    /// A new pod cannot start, for a reason that is no evidence against its version.
+    Obstructed {
+        why: String,
+        since: Timestamp,
+    },
+    /// A new pod keeps crashing, or Kubernetes refuses it for good.
     Failing {
         why: String,
         since: Timestamp,
@@ -104,6 +111,9 @@ impl AppWorkload {
         let (new, old): (Vec<_>, Vec<_>) = pods.iter().partition(|pod| self.revision_of(pod) == revision);
         if let Some(pod) = new.iter().find(|pod| has_broken_container(pod.object)) {
             let mut why = self.failure_of(pod);
+            if !proves_fault(pod, &old) {
+                return UpdateProgress::Obstructed { why, since: created(pod.object) };
+            }
             if self.object.is_of(&STATEFUL_SET) && self.object.spec()["podManagementPolicy"] != "Parallel" {
                 let delete = delete_command(pod);
                 why = format!("{why}; if that pod stays unready after you deploy a revert or a fix, run `{delete}`");
@@ -205,6 +215,21 @@ impl AppWorkload {
         }
         let reason = why_failing(pod.object).and_then(|state| state["reason"].as_str()).unwrap_or_default();
         format!("cannot start a container: {reason} (see `kubectl describe pod {place}`)")
+    }
+}
+
+/// Whether a new `pod` that cannot start is evidence against its version.
+fn proves_fault(pod: &Pod<'_>, old: &[&Pod<'_>]) -> bool {
+    match StartFault::of(pod.object) {
+        Some(StartFault::Crash | StartFault::Refused) => true,
+        Some(StartFault::ImageNotFound { container }) => {
+            let image = |pod: &Pod<'_>| {
+                let mut containers = items(&pod.object.spec()["containers"]);
+                containers.find(|found| found["name"] == *container).map(|found| found["image"].clone())
+            };
+            old.iter().all(|old| image(old) != image(pod) || has_broken_container(old.object))
+        }
+        Some(StartFault::PullBackOff | StartFault::Outside) | None => false,
     }
 }
 

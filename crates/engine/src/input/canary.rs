@@ -2,6 +2,7 @@
 
 use super::context::AgentContext;
 use crate::state::images::PullCause;
+use serin_api::names::CONTROL_PREFIX;
 use serin_base::ids::Digest;
 use serin_base::object::short_hash;
 
@@ -15,6 +16,14 @@ pub(crate) enum CanaryPurpose {
     Rollout,
     /// Its only pod shows where the floating tags point. The gate of that pod never opens.
     Pull(PullId),
+    /// Its only pod is the control with this id. The gate of that pod never opens either.
+    Control(String),
+}
+
+impl CanaryPurpose {
+    pub(crate) fn annotation_of_control(id: &str) -> Digest {
+        Digest::new(format!("{CONTROL_PREFIX}{id}"))
+    }
 }
 
 /// Tells a pull from earlier ones, whose pod may still exist.
@@ -36,7 +45,11 @@ impl AgentContext<'_> {
     /// `None`: there is no canary Deployment.
     pub(crate) fn canary_purpose(&self) -> Option<CanaryPurpose> {
         let annotation = self.candidate_deployment.as_ref()?.digest.as_ref();
-        Some(match annotation.and_then(|annotation| annotation.as_str().strip_prefix(PULL_PREFIX)) {
+        let annotation = annotation.map_or("", Digest::as_str);
+        if let Some(id) = annotation.strip_prefix(CONTROL_PREFIX) {
+            return Some(CanaryPurpose::Control(id.to_owned()));
+        }
+        Some(match annotation.strip_prefix(PULL_PREFIX) {
             Some(id) => CanaryPurpose::Pull(PullId(id.to_owned())),
             None => CanaryPurpose::Rollout,
         })

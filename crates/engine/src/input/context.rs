@@ -90,6 +90,7 @@ impl<'a> AgentContext<'a> {
         // People read the recorded times: milliseconds are enough.
         let now = Timestamp::from_millisecond(now.as_millisecond()).unwrap_or(now);
         let mut state = world.state.clone();
+        state.note_clock_jump(world.clock_jump);
         state.note_suspension(is_suspended(agent), now);
         Ok(Self {
             world,
@@ -140,6 +141,16 @@ impl<'a> AgentContext<'a> {
         let live = self.world.live(&Kind::DEPLOYMENT, deployment);
         let is_foreign = live.is_some_and(|live| !live.is_controlled_by(&self.uid));
         is_foreign.then(|| name_taken(&ObjectKey::new(Kind::DEPLOYMENT, &self.key.namespace, deployment)))
+    }
+
+    pub(crate) fn stable_name(&self) -> String {
+        serin_api::workload::stable_name(&self.world.agent)
+    }
+
+    /// A Secret of the pods that was written after this time of the API server.
+    pub(crate) fn changed_secret(&self, since: Timestamp) -> Option<&'a ObjectKey> {
+        let mut writes = self.world.secret_writes.as_ref()?.iter();
+        writes.find(|(_, written_at)| **written_at > since).map(|(secret, _)| secret)
     }
 
     /// The Deployment of a version, if this agent owns it.
@@ -246,9 +257,10 @@ impl<'a> AgentContext<'a> {
         if self.withholds_traffic(rollout) || self.is_barred(rollout) { Some(Weight::ZERO) } else { desired }
     }
 
-    /// Whether the candidate is on trial, and has no traffic because it cannot be measured.
+    /// Whether the candidate is on trial, and has no traffic because it cannot be measured, or is
+    /// held for review.
     pub(crate) fn withholds_traffic(&self, rollout: &ActiveRollout) -> bool {
-        self.state.pods.withholds_traffic()
+        (self.state.pods.withholds_traffic() || self.review(rollout).is_some())
             && self.serving(Some(rollout)) == Serving::AsPlanned
             && self.state.rollout() == Some(&rollout.id)
             && matches!(rollout.phase, Phase::Stepping(_) | Phase::AwaitingPromotion { .. })

@@ -18,7 +18,7 @@ use super::context::AgentContext;
 use super::deployed::ToolObjects;
 use super::pod::{Pod, PodState};
 use crate::state::active::{ActiveRollout, Phase};
-use crate::state::failure::{HeldFailure, StandIn};
+use crate::state::failure::{PendingFailure, StandIn};
 use crate::state::recorded::RolloutState;
 use serin_api::duration::elapsed;
 use serin_api::switches::emergency_abort;
@@ -191,14 +191,14 @@ impl AgentContext<'_> {
     }
 
     /// The failure of this `rollout`, while its rollback waits.
-    pub(crate) fn held_failure(&self, rollout: &ActiveRollout) -> Option<&HeldFailure> {
+    pub(crate) fn pending_failure(&self, rollout: &ActiveRollout) -> Option<&PendingFailure> {
         let is_current = self.state.rollout() == Some(&rollout.id) && rollout.is_on_trial();
         if is_current { self.state.pods.timers.failure.as_deref() } else { None }
     }
 
     /// Whether the candidate has failed, and keeps a pod without traffic.
     pub(crate) fn is_barred(&self, rollout: &ActiveRollout) -> bool {
-        self.held_failure(rollout).is_some_and(|failure| failure.is_barred)
+        self.pending_failure(rollout).is_some_and(|failure| failure.is_barred)
     }
 
     /// Whether stable still has the template from before the promotion of this `rollout`.

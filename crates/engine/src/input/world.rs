@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 
 use crate::input::app::AppWorkloads;
 use crate::input::deployed::{ToolObjects, VersionOrigin};
@@ -39,6 +39,11 @@ pub struct World {
     pub pods: Option<Vec<Arc<Object>>>,
     /// Whether the Deployments in `live` and the `pods` are up to date.
     pub deployments_are_current: bool,
+    /// When each of [`Evaluation::secrets_to_read`](crate::engine::Evaluation::secrets_to_read) was
+    /// last written, by the clock of the API server. `None`: they were not read.
+    pub secret_writes: Option<BTreeMap<ObjectKey, Timestamp>>,
+    /// How far Serin's clock has jumped since the last evaluation.
+    pub clock_jump: SignedDuration,
     /// The state in its AgentRollout. If that has none, the state from the status branch.
     pub state: RolloutState,
     pub references: References,
@@ -190,6 +195,8 @@ impl World {
             live: Vec::new(),
             pods: None,
             deployments_are_current: true,
+            secret_writes: None,
+            clock_jump: SignedDuration::ZERO,
             state: RolloutState::default(),
             references: References {
                 deleted_packs: Some(BTreeSet::new()),

@@ -117,7 +117,8 @@ pub(super) fn watch(
     outcome: PhaseOutcome,
     next: &mut Transition,
 ) -> (PhaseOutcome, Wait) {
-    if agent.held_failure(rollout).is_some() {
+    // Without traffic, live metrics say nothing about the candidate.
+    if agent.pending_failure(rollout).is_some() || agent.review(rollout).is_some() {
         return (outcome, Wait::default());
     }
     let is_promotion = match outcome {

@@ -8,6 +8,7 @@ use crate::input::version::{AgentVersion, read_versions};
 use crate::input::world::World;
 use crate::rules::measuring::built_in_arguments;
 use crate::rules::step_selection::StepSelection;
+use jiff::Timestamp;
 use serin_api::analysis::conversation::Pricing;
 use serin_api::analysis::placeholders::BuiltInArguments;
 use serin_api::analysis::verdict::DRAWS;
@@ -22,6 +23,7 @@ use serin_base::ids::{RolloutId, Weight};
 use serin_base::object::{Kind, Object, ObjectKey, short_hash};
 use serin_manifest::workload::prompt::{config_maps_of, prompts_with_pack};
 use serin_measurement::cases::SuspectCase;
+use serin_measurement::request::ControlCases;
 use serin_measurement::request::{
     ConversationPurpose, ConversationRequest, MeasuredQuantity, Measurement, MeasurementRequest, MeasurementTarget,
 };
@@ -53,6 +55,7 @@ pub(super) fn conversation_request(
         agent: agent.key.clone(),
         purpose: ConversationPurpose::Candidate,
         suspect: None,
+        control_cases: None,
         service_hosts: service_hosts(&agent.world.agent),
         tested_workload: tested_workload(&agent.world.agent),
         query: query.clone(),
@@ -85,11 +88,13 @@ pub(super) fn conversation_request(
 }
 
 /// Conversations with stable, which belong to no step.
+#[derive(Clone)]
 pub(super) struct StableQuestion<'a> {
     pub(super) metric: &'a Metric,
     pub(super) purpose: ConversationPurpose,
     pub(super) suspect: Option<SuspectCase>,
     pub(super) known_failures: Option<BTreeSet<String>>,
+    pub(super) control_cases: Option<ControlCases>,
     /// The name of the measurement.
     pub(super) name: String,
     /// Differs for each attempt, so that no session and no result is used twice.
@@ -105,14 +110,41 @@ impl StableQuestion<'_> {
     ) -> Option<&'a Measurement> {
         let id = short_hash(format!("{}/{}/{}", agent.uid, agent.stable.digest, self.attempt).as_bytes());
         let target =
-            MeasurementTarget { rollout: RolloutId::new(format!("stable-{id}")), metric: self.name, run: None };
+            MeasurementTarget { rollout: RolloutId::new(format!("stable-{id}")), metric: self.name.clone(), run: None };
         if let Some(result) = agent.world.analysis.measurements.iter().find(|result| result.target == target) {
             return Some(result);
         }
-        let of_candidate = conversation_request(agent, self.metric, self.metric.query.conversation()?, None).ok()?;
+        requests.extend(self.request(agent, target, None));
+        None
+    }
+
+    /// Requests the conversations that a `result` without a value has not finished.
+    pub(super) fn ask_again(
+        self,
+        agent: &AgentContext<'_>,
+        result: &Measurement,
+        requests: &mut Vec<MeasurementRequest>,
+    ) {
+        requests.extend(self.request(agent, result.target.clone(), Some(result.at)));
+    }
+
+    fn request(
+        self,
+        agent: &AgentContext<'_>,
+        target: MeasurementTarget,
+        repeats: Option<Timestamp>,
+    ) -> Option<MeasurementRequest> {
+        let mut of_candidate =
+            conversation_request(agent, self.metric, self.metric.query.conversation()?, None).ok()?;
+        if self.control_cases.is_some() {
+            // Both sides run stable, so no judge has to compare them.
+            of_candidate.query.pairwise = None;
+            of_candidate.prices[0] = of_candidate.prices[1].clone();
+        }
         let request = ConversationRequest {
             purpose: self.purpose,
             suspect: self.suspect,
+            control_cases: self.control_cases,
             known_failures: self.known_failures,
             draws: None,
             verdict: None,
@@ -120,12 +152,7 @@ impl StableQuestion<'_> {
             is_stable_optional: true,
             ..of_candidate
         };
-        requests.push(MeasurementRequest {
-            target,
-            repeats: None,
-            quantity: MeasuredQuantity::Conversations(Box::new(request)),
-        });
-        None
+        Some(MeasurementRequest { target, repeats, quantity: MeasuredQuantity::Conversations(Box::new(request)) })
     }
 }
 

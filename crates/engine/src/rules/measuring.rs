@@ -269,7 +269,7 @@ impl<'a> Measuring<'a> {
     }
 
     pub(super) fn wake_at(&mut self, at: Timestamp) {
-        self.wait.until = Some(self.wait.until.map_or(at, |known| known.min(at)));
+        self.wait.wake_by(at);
     }
 
     /// Updates the recorded problem, and returns the requests and the time of the next one.

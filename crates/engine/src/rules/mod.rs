@@ -11,7 +11,7 @@
 //! | Which steps does a hotfix or a takeover skip? | `step_selection` |
 //! | Does stable still answer? Do a first version and the rest of a release pass? | `running` |
 //! | How is a workload tested in place? | `in_place` |
-//! | When do the pods of a followed Deployment restart? | `restarts` |
+//! | When do the pods of a followed Deployment restart? | `restarts`, `control/restart` |
 //! | Which image does a tag such as `latest` stand for? | `floating_tags`, `pins` |
 //! | When is a step done? | `steps`, with one file for each kind |
 //! | When does an analysis pass? | `steps/analysis`, `background`, `measuring`, `judging`, `conversations` |
@@ -23,7 +23,8 @@
 //! | How is an edit of the spec rolled out and reverted? | `on_edit` |
 //! | Which change is committed? | `decision` |
 //! | How many pods and how much traffic does each version get? | `replicas`, `routes`, `draining` |
-//! | When does stable take the traffic back? | `before_rollback`, then `rollback` |
+//! | What proves a version broken, and when is it held instead? | `pods/broken`, `before_rollback`, `control`, then `held` |
+//! | When does stable take the traffic back? | `rollback` |
 //! | Why does no user reach a candidate during its tests? | `isolation` |
 //! | What ends each wait? What replaces a stuck promotion? | `wait_end`, `standstill`, then `inherited` |
 //! | Which versions count as proven after the state was lost? | `remembered` |
@@ -34,12 +35,14 @@ mod after;
 mod background;
 mod before_rollback;
 pub mod compared_values;
+pub(crate) mod control;
 pub mod conversations;
 pub(crate) mod decision;
 pub(crate) mod draining;
 mod explaining;
 pub(crate) mod floating_tags;
 pub(crate) mod gaps;
+pub(crate) mod held;
 pub(crate) mod holds;
 pub(crate) mod in_place;
 pub(crate) mod inherited;

@@ -8,8 +8,9 @@ use crate::input::canary::CanaryPurpose;
 use crate::input::context::AgentContext;
 use crate::input::deployment::Deployment;
 use crate::input::serving::{Serving, StableDefect, Substitute};
+use crate::rules::control::LonePod;
 use crate::rules::pods::{registration, room, surge};
-use crate::rules::{floating_tags, inherited, isolation, rollback, routes};
+use crate::rules::{inherited, isolation, rollback, routes};
 use crate::state::active::{ActiveRollout, Phase};
 use crate::state::failure::StandIn;
 use crate::state::pods::PodRecord;
@@ -106,6 +107,7 @@ pub(crate) fn targets(
     agent: &AgentContext<'_>,
     rollout: Option<&ActiveRollout>,
     record: &PodRecord,
+    lone_pod: Option<&LonePod>,
 ) -> DeploymentTargets {
     if agent.is_app_deleted() {
         let target = DeploymentTarget::Delete;
@@ -123,7 +125,8 @@ pub(crate) fn targets(
         Some(rollout) => targets_of_rollout(agent, rollout, record),
         None => targets_without_rollout(agent, record),
     };
-    let targets = isolation::keep_hidden(agent, rollout, routes::keep_routed_pods(agent, rollout, targets));
+    let targets = with_lone_pod(agent, lone_pod, routes::keep_routed_pods(agent, rollout, targets));
+    let targets = isolation::keep_hidden(agent, rollout, targets);
     if agent.is_switched_off() {
         return DeploymentTargets { candidate: targets.candidate.at_most(0), scale_down_can_wait: false, ..targets };
     }
@@ -144,12 +147,26 @@ fn targets_without_rollout(agent: &AgentContext<'_>, record: &PodRecord) -> Depl
     if serving.substitute() == Some(Substitute::Original) && serving.reaches_stable() {
         targets.stable = targets.stable.at_most(0);
     }
-    if floating_tags::due_pull(agent, &record.running.images).is_some() {
-        targets.candidate = DeploymentTarget::Update { replicas: 1 };
-    } else if let Some(CanaryPurpose::Pull(_)) = agent.canary_purpose() {
-        targets.candidate = DeploymentTarget::Delete;
-    }
     targets
+}
+
+/// A lone pod starts when the pods before it have left, so that it can take their room.
+fn with_lone_pod(
+    agent: &AgentContext<'_>,
+    lone_pod: Option<&LonePod>,
+    targets: DeploymentTargets,
+) -> DeploymentTargets {
+    let running = agent.candidate_deployment.as_ref().and_then(|canary| canary.digest.as_ref());
+    let candidate = match lone_pod {
+        Some(pod) if agent.is_candidate_gone() || running == Some(pod.annotation()) => {
+            DeploymentTarget::Update { replicas: 1 }
+        }
+        _ if matches!(agent.canary_purpose(), Some(CanaryPurpose::Pull(_) | CanaryPurpose::Control(_))) => {
+            DeploymentTarget::Delete
+        }
+        _ => targets.candidate,
+    };
+    DeploymentTargets { candidate, ..targets }
 }
 
 fn targets_of_rollout(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &PodRecord) -> DeploymentTargets {

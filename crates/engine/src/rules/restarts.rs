@@ -1,6 +1,7 @@
 //! Passes the restarts of the other tool's Deployment on to both versions.
 
 use crate::input::context::AgentContext;
+use crate::rules::control;
 use crate::state::restart::{OriginalIdentity, RestartCause, RestartId, SeenMarkers};
 use serin_api::workload::{RestartMarkers, Workload, pod_source};
 use serin_workload::AgentSide;
@@ -42,8 +43,16 @@ pub(crate) fn is_due(agent: &AgentContext<'_>) -> bool {
     agent.safeguards.maintains_stable && desired(agent, AgentSide::Stable) != agent.last_restart(AgentSide::Stable)
 }
 
-/// The restart that a version is to have. It stays if a tool removes the markers, as Flux does.
+/// The restart that a version is to have now.
 pub(crate) fn desired(agent: &AgentContext<'_>, side: AgentSide) -> Option<RestartId> {
+    if side == AgentSide::Stable && control::restart::withheld(agent).is_some() {
+        return agent.last_restart(side);
+    }
+    requested(agent, side)
+}
+
+/// The restart that the tool asks for. It stays if the tool removes the markers, as Flux does.
+pub(super) fn requested(agent: &AgentContext<'_>, side: AgentSide) -> Option<RestartId> {
     let before = agent.last_restart(side);
     let Some(original) = original_identity(agent) else { return before };
     let markers = original.markers.and_then(|markers| markers.digest);

@@ -84,7 +84,7 @@ pub(super) fn can_start(agent: &AgentContext<'_>, state: &RolloutState) -> bool 
 }
 
 /// Whether a newer release could start, if no rollout were in its way.
-pub(super) fn can_replace(agent: &AgentContext<'_>, state: &RolloutState) -> bool {
+pub(crate) fn can_replace(agent: &AgentContext<'_>, state: &RolloutState) -> bool {
     let newer = agent.candidate.as_ref().filter(|candidate| candidate.digest != agent.stable.digest);
     let decides = !is_decided_elsewhere(agent) || on_edit::is_candidate_edit(agent);
     decides && newer.is_some_and(|newer| why_not_started(agent, state, newer, EarlierPods::MayStay).is_none())

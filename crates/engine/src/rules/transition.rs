@@ -22,6 +22,7 @@ use crate::rules::{
     background, before_rollback, floating_tags, inherited, on_edit, rejection, replicas, restarts, rollback, routes,
     running, settled, standstill, start, steps, trigger, unmeasured, untold,
 };
+use crate::rules::{control, held};
 use crate::state::active::{ActiveRollout, Phase, StepProgress};
 use crate::state::candidates::Promotion;
 use crate::state::pods::{InheritedPods, PodRecord};
@@ -43,6 +44,7 @@ pub const WATCH_RETRY: SignedDuration = SignedDuration::from_secs(3);
 /// Decides the next state.
 pub(crate) fn next(agent: &AgentContext<'_>) -> Transition {
     let mut next = decide(agent);
+    control::restart::update(agent, &mut next);
     if !background::goes_on(&agent.state, &next.state) {
         next.state.background = None;
     }
@@ -54,9 +56,10 @@ pub(crate) fn next(agent: &AgentContext<'_>) -> Transition {
     rejection::note_left_revert(agent, &mut next);
     running::watch_stable(agent, &mut next);
     running::run_check(agent, &mut next);
+    standstill::update(agent, &mut next);
+    held::update(agent, &mut next);
     crate::releases::update(agent, &mut next);
     untold::update(agent, &mut next);
-    standstill::update(agent, &mut next);
     if let Some(at) = inherited::room_check_at(agent, &next.state) {
         next.wake_by(at);
     }
@@ -98,6 +101,16 @@ fn expire_pod_record(agent: &AgentContext<'_>, state: &mut RolloutState) {
     let mut kept = PodRecord { room: pods.room, running: pods.running.clone(), inherited, ..PodRecord::default() };
     if let Some(rollout) = &state.active {
         match rollout.phase {
+            // The control has replaced the pods of the candidate.
+            Phase::Stepping(_) | Phase::AwaitingPromotion { .. } if state.control().is_some() => {
+                kept.failures.retries = pods.failures.retries;
+                if state.rollout() == agent.state.rollout() {
+                    kept.timers.failure.clone_from(&pods.timers.failure);
+                    let carried_out = state.as_carried_out();
+                    kept.rollback_waits_since =
+                        carried_out.active.as_ref().and_then(|rollout| rollback::waits_since(agent, rollout, pods));
+                }
+            }
             Phase::Stepping(_) | Phase::AwaitingPromotion { .. } => {
                 // A rollout that starts again keeps its pods, but not its timers.
                 kept.failures = pods.failures.clone();
@@ -149,15 +162,16 @@ fn decide(agent: &AgentContext<'_>) -> Transition {
         trigger::look_for_version(agent, &mut next);
         return next;
     };
-    if matches!(rollout.phase, Phase::Stepping(_) | Phase::AwaitingPromotion { .. }) {
+    if rollout.is_on_trial() && next.state.control().is_none() {
         next.state.pods.failures.candidate.update(agent, AgentSide::Candidate, rollout.started_at);
         next.state.pods.failures.stable.update(agent, AgentSide::Stable, rollout.started_at);
     }
     on_edit::prove_before_next_release(agent, &mut next.state, &rollout);
     next.state.pods.placement.cannot_surge = surge::is_impossible(agent, &rollout, &next.state.pods);
     next.state.pods.placement.exposure = registration::exposure(agent, &rollout);
-    let outcome = match (rollout.phase.clone(), agent.held_failure(&rollout)) {
-        (_, Some(held)) => before_rollback::outcome_of(agent, &rollout, held),
+    let outcome = match (rollout.phase.clone(), agent.pending_failure(&rollout)) {
+        (_, Some(failure)) => before_rollback::outcome_of(agent, &rollout, failure),
+        (_, None) if let Some(outcome) = held::outcome_of(agent, &rollout) => outcome,
         (Phase::Stepping(progress), None) => {
             stepping(agent, &mut rollout, progress, &mut next.state.pods, &mut next.facts)
         }
@@ -237,10 +251,10 @@ fn with_overrides(
     // 2. A freeze, git or the tool can hold any progress, but never a failure.
     let outcome = held_by(agent, &next.state, rollout, &outcome).map_or(outcome, PhaseOutcome::Stay);
 
-    // 3. A failure from any source waits until stable is known to work.
+    // 3. A failure from any source waits until it is proven.
     let outcome = before_rollback::review(agent, rollout, outcome, &mut next.state);
 
-    // 4. A revert in git ends a wait. It follows rule 3, because a held failure must keep its pods.
+    // 4. A revert in git ends a wait. It follows rule 3, because a pending failure must keep its pods.
     let outcome = withdrawal(agent, &next.state, rollout, &outcome).unwrap_or(outcome);
 
     // 5. A person can stop a rollout during any hold, even if stable is broken.

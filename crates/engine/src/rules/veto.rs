@@ -45,7 +45,8 @@ pub(super) fn withdrawal(
     }
     let is_reverted = agent.safeguards.maintains_stable && state.has_undeployed_revert() && agent.is_synced();
     let waits = rollout.is_on_trial() && matches!(outcome, PhaseOutcome::Stay(_));
-    let can_return = agent.serving(Some(rollout)) == Serving::AsPlanned && state.pods.timers.failure.is_none();
+    let can_return = agent.serving(Some(rollout)) == Serving::AsPlanned
+        && (state.pods.timers.failure.is_none() || state.hold().is_some());
     (is_reverted && waits && can_return).then_some(PhaseOutcome::RollBack(RollbackReason::Withdrawn))
 }
 

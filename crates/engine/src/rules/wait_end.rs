@@ -37,6 +37,8 @@ impl WaitReason {
             | Self::AnalysisFailed { .. }
             | Self::Samples { .. }
             | Self::Undecided { .. }
+            | Self::Review(_)
+            | Self::ControlProblem { .. }
             | Self::FirstMeasurement(_)
             | Self::PassingMeasurement(_)
             | Self::SpecChanged { .. }
@@ -51,6 +53,7 @@ impl WaitReason {
             | Self::Workload(_)
             | Self::WorkloadProblem(_)
             | Self::StableAnswer
+            | Self::Control(_)
             | Self::SplitRefused
             | Self::Connections(_)
             | Self::CannotMeasure { .. }

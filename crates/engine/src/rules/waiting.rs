@@ -9,6 +9,7 @@ use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::input::freeze::ActiveFreeze;
+use crate::state::control::{ControlProblem, ProblemKind};
 use crate::state::pods::Unmeasured;
 use serin_api::conditions::Reason;
 use serin_api::duration::render_duration;
@@ -36,6 +37,13 @@ pub(crate) struct Wait {
     pub(crate) upcoming: Vec<UpcomingMeasurement>,
     /// Why the last attempts at measurements had no value.
     pub(crate) error: Option<MeasurementError>,
+}
+
+impl Wait {
+    /// Evaluates again at this time at the latest.
+    pub(crate) fn wake_by(&mut self, at: Timestamp) {
+        self.until = Some(self.until.map_or(at, |known| known.min(at)));
+    }
 }
 
 impl From<ActiveFreeze> for Wait {
@@ -80,6 +88,12 @@ pub(crate) enum WaitReason {
     StablePods { needed: u32 },
     /// An answer of stable, before the rollback of a failed candidate.
     StableAnswer,
+    /// The control of a candidate that has failed like this.
+    Control(String),
+    /// A control that passes. `failure` is that of the candidate.
+    ControlProblem { problem: ControlProblem, failure: String, is_in_git: bool },
+    /// A person, because the release is held for review. The text is the message of the hold.
+    Review(String),
     /// A person, because the candidate has failed like this, and stable is broken.
     FailureKept(String),
     /// Stable or the candidate to scale down.
@@ -195,12 +209,14 @@ impl fmt::Display for TriggerWait {
 }
 
 /// Why a fault of the candidate's pods is not held against it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum OtherFault {
     /// The pods of stable have it too.
     Shared,
-    /// The cluster has taken pods away.
+    /// The cluster has taken pods away. With the preset, that is one of the `Outside` faults.
     Disruption,
+    /// Their containers have not run. `is_error`: Kubernetes reports an error, and is not only slow.
+    Outside { why: String, is_error: bool },
 }
 
 /// The kind of thing that an agent waits for: `waitsFor.reason` in its status.
@@ -267,6 +283,8 @@ impl WaitReason {
             | Self::Resume { .. }
             | Self::AnalysisFailed { .. }
             | Self::Undecided { .. }
+            | Self::Review(_)
+            | Self::ControlProblem { problem: ControlProblem { kind: ProblemKind::Inconclusive, .. }, .. }
             | Self::SpecChanged { .. }
             | Self::HistoryGap(_)
             | Self::FailureKept(_)
@@ -283,6 +301,8 @@ impl WaitReason {
             | Self::OtherFault(_)
             | Self::StablePods { .. }
             | Self::StableAnswer
+            | Self::Control(_)
+            | Self::ControlProblem { .. }
             | Self::Workload(_)
             | Self::WorkloadWatch(_)
             | Self::RollingUpdate
@@ -351,6 +371,7 @@ impl WaitReason {
                 (Connections, format!("open connections to the old pods of {} to end", side.omnia_variant()))
             }
             Self::StableAnswer => (Measurements, "stable to answer a test message".to_owned()),
+            Self::Control(_) | Self::ControlProblem { .. } => (Pods, "a new pod of stable to pass".to_owned()),
             Self::FirstMeasurement(metric) => (Measurements, format!("the first measurement of {metric}")),
             Self::PassingMeasurement(metric) => (Measurements, format!("a measurement of {metric} that passes")),
             Self::PromotionPushed => (Commit, "the result of the promotion's push".to_owned()),
@@ -418,11 +439,28 @@ impl fmt::Display for WaitReason {
                 let why = match fault {
                     OtherFault::Shared => "the pods of stable fail too, or have failed recently",
                     OtherFault::Disruption => "their node is unreachable, or the cluster has no place for them",
+                    OtherFault::Outside { why, .. } => why,
                 };
                 write!(f, "waiting for {what}; the progress deadline does not count while {why}")
             }
             Self::StablePods { .. } => write!(f, "waiting for {what}; the candidate still has traffic"),
             Self::StableAnswer => write!(f, "failed; waiting for {what} before the rollback"),
+            Self::Control(failure) => write!(f, "failed: {failure}; waiting for {what} before the rollback"),
+            Self::ControlProblem { problem: ControlProblem { kind: ProblemKind::Fails, why, .. }, failure, .. } => {
+                write!(
+                    f,
+                    "the candidate has failed ({failure}), but so has a new pod of stable ({why}); stable cannot start \
+                 working pods, so check its Secrets and backends; the release starts again by itself when a new pod passes"
+                )
+            }
+            Self::ControlProblem { problem, failure, is_in_git } => write!(
+                f,
+                "the candidate has failed ({failure}), but no new pod of stable shows that the release is the cause \
+                 ({}); to roll back, {}",
+                problem.why,
+                how_to_abort(*is_in_git)
+            ),
+            Self::Review(message) => f.write_str(message),
             Self::FailureKept(detail) => write!(f, "failed, and not rolled back: {detail}"),
             Self::SplitRefused => f.write_str("stable has all traffic"),
             Self::DeploymentWatch => f.write_str("pod status unknown: the Deployment watch is failing"),

@@ -1,17 +1,19 @@
-//! A failure whose rollback waits, because stable may not work. `rules/before_rollback.rs` decides.
+//! A failure that is not proven yet, because stable may not work. `rules/before_rollback.rs` decides.
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use super::control::{Control, ControlTest};
 use super::restart::RestartId;
 use serin_api::waiver::WaivedTests;
+use serin_base::defaults::is_default;
 use serin_manifest::decision::RollbackReason;
 use serin_measurement::cases::StableResult;
 
 /// `status.pods.failure` of an AgentRollout. No step runs while it exists.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct HeldFailure {
+pub struct PendingFailure {
     pub(crate) reason: RollbackReason,
     pub(crate) detail: String,
     #[serde(flatten)]
@@ -23,6 +25,22 @@ pub struct HeldFailure {
     pub(crate) is_kept: bool,
     /// Whether the candidate loses the weight of its step.
     pub(crate) is_barred: bool,
+    /// When the oldest pod of the candidate was created, and so read its Secrets.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) pods_created_at: Option<Timestamp>,
+    /// It starts once the running pods of stable are known to work.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) control: Option<Control>,
+}
+
+impl PendingFailure {
+    pub(crate) fn cause(&self) -> &str {
+        self.evidence.explanation.as_ref().map_or(&self.detail, |explanation| &explanation.cause)
+    }
+
+    pub fn has_control(&self) -> bool {
+        self.control.is_some()
+    }
 }
 
 /// What a failure says about both versions.
@@ -35,6 +53,8 @@ pub(crate) struct FailureEvidence {
     /// `None`: the message of the failure says it best.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) explanation: Option<Box<Explanation>>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) control_test: ControlTest,
 }
 
 /// Why a version has failed, and what a person can do about it.
@@ -58,7 +78,12 @@ pub struct Explanation {
 }
 
 impl FailureEvidence {
-    pub(crate) const NONE: Self = Self { has_required_case: false, stable: StableResult::Unknown, explanation: None };
+    pub(crate) const NONE: Self = Self {
+        has_required_case: false,
+        stable: StableResult::Unknown,
+        explanation: None,
+        control_test: ControlTest::NONE,
+    };
 }
 
 /// `status.pods.standIn`: why candidates serve without having passed. It outlasts their rollouts.

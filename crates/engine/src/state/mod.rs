@@ -11,11 +11,13 @@
 pub mod active;
 pub mod background;
 pub mod candidates;
+pub(crate) mod control;
 pub mod delivery;
 pub(crate) mod failure;
 pub(crate) mod check;
 pub mod followed;
 pub mod format;
+pub mod hold;
 pub(crate) mod images;
 pub(crate) mod known_versions;
 pub(crate) mod left_revert;

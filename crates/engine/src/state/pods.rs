@@ -5,8 +5,10 @@
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
+use super::control::RestartCheck;
+use super::hold::{Hold, ReviewedTests};
 use crate::state::check::{CheckCause, CheckRecord};
-use crate::state::failure::{HeldFailure, StandIn};
+use crate::state::failure::{PendingFailure, StandIn};
 use crate::state::images::ImageRecord;
 use crate::state::left_revert::LeftRevert;
 use crate::state::release_check::ReleaseCheck;
@@ -41,6 +43,8 @@ pub struct PodRecord {
     pub(crate) standstill: Option<Standstill>,
     #[serde(skip_serializing_if = "is_default")]
     pub inherited: Option<InheritedPods>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) hold: Option<Box<Hold>>,
 }
 
 /// A wait that has a deadline, and the last progress in it.
@@ -77,6 +81,9 @@ pub struct StepTimers {
     /// Since when the progress deadline does not count, because the fault is not the candidate's.
     #[serde(skip_serializing_if = "is_default")]
     pub deadline_stopped: Stopped,
+    /// When Serin first saw a candidate pod crash, or Kubernetes refuse it for good.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) broken_since: Option<Timestamp>,
     /// When the candidate fails before its progress deadline, if its pods stay broken. It is only
     /// shown, and no decision reads it.
     #[serde(skip_serializing_if = "is_default")]
@@ -90,11 +97,13 @@ pub struct StepTimers {
     /// Since when all timers are stopped, because the agent is suspended.
     #[serde(skip_serializing_if = "is_default")]
     pub suspended: Stopped,
-    /// The end of the last suspension. Times that Kubernetes has recorded count from then.
+    /// The end of the last suspension. Kubernetes counts that time towards its deadline.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) unsuspended_at: Option<Timestamp>,
     #[serde(skip_serializing_if = "is_default")]
-    pub failure: Option<Box<HeldFailure>>,
+    pub failure: Option<Box<PendingFailure>>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) reviewed: Option<ReviewedTests>,
 }
 
 /// The failures of pods. They count until the promotion or the rollback begins.
@@ -107,6 +116,9 @@ pub struct PodFailures {
     /// The failures of stable's pods during the steps.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) stable: Stability,
+    /// How often the candidate has started again, because its failure may have been outdated.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) retries: u32,
 }
 
 /// How new pods join the agent. It lasts to the end of a promotion, or the start of a rollback.
@@ -142,6 +154,8 @@ pub struct RunningVersion {
     pub(crate) left_revert: Option<LeftRevert>,
     #[serde(skip_serializing_if = "is_default")]
     pub original: Option<OriginalIdentity>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) restart_check: Option<Box<RestartCheck>>,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) release_check: Option<Box<ReleaseCheck>>,
     /// It is only shown, and no decision reads it.
@@ -215,6 +229,10 @@ pub struct Stopped(pub(super) Option<Timestamp>);
 impl Stopped {
     pub fn is_stopped(self) -> bool {
         self.0.is_some()
+    }
+
+    pub(crate) fn since(self) -> Option<Timestamp> {
+        self.0
     }
 
     /// Stops the timer, if it runs.

@@ -31,7 +31,7 @@ pub struct Release {
     /// What it changes. Only for people.
     pub title: String,
     pub outcome: ReleaseOutcome,
-    /// Why it was rejected.
+    /// Why it was rejected, or is held.
     #[serde(default, skip_serializing_if = "is_default")]
     pub cause: String,
     /// Its last rollout. `None`: it has had none.
@@ -72,6 +72,8 @@ pub struct Release {
 #[serde(rename_all = "kebab-case")]
 pub enum ReleaseOutcome {
     InProgress,
+    /// It gets no traffic until a fault ends, or a person decides.
+    Held,
     /// It has passed its rollout, or a person has promoted it.
     Promoted,
     /// It is a return to an earlier release, and has needed no rollout.
@@ -87,6 +89,11 @@ pub enum ReleaseOutcome {
 }
 
 impl ReleaseOutcome {
+    /// Whether the outcome can still change.
+    pub fn is_open(self) -> bool {
+        matches!(self, Self::InProgress | Self::Held)
+    }
+
     /// Whether stable has run the release.
     pub fn went_live(self) -> bool {
         matches!(self, Self::Promoted | Self::Restored | Self::Applied)
@@ -99,6 +106,7 @@ impl ReleaseOutcome {
     pub fn word(self) -> &'static str {
         match self {
             Self::InProgress => "in progress",
+            Self::Held => "held",
             Self::Promoted => "promoted",
             Self::Restored => "restored",
             Self::Applied => "applied",

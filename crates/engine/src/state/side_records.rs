@@ -3,6 +3,7 @@
 //! Each such finding has a [`MetricRecord`] of its own, whose name begins with that of the metric.
 //! So the state, the history, commits and the page show it as they show a metric.
 
+use super::control::ControlTest;
 use crate::state::failure::FailureEvidence;
 use serin_api::analysis::verdict::comparison::{PairCounts, STABLE_SUFFIX};
 use serin_base::ids::MetricValue;
@@ -108,7 +109,22 @@ impl<'a> MetricRecords<'a> {
             Some(StableResult::Failed) if is_worse => StableResult::Unknown,
             best => best.unwrap_or(StableResult::Unknown),
         };
-        FailureEvidence { has_required_case, stable, explanation: None }
+        FailureEvidence { has_required_case, stable, explanation: None, control_test: self.control_test() }
+    }
+
+    /// The cases that a control gets after the failure of this metric.
+    fn control_test(self) -> ControlTest {
+        let confirmation = self.own.confirmation();
+        let failed = self.required.into_iter().chain([self.own]).flat_map(MetricRecord::failed_cases);
+        let mut failed = Vec::from_iter(failed);
+        // A case that stable fails too says nothing beside one that it passes.
+        let best = failed.iter().map(|case| case.stable).min();
+        failed.retain(|case| Some(case.stable) == best);
+        let is_spread = confirmation.is_some_and(|found| found.loss.is_some() || found.excess.is_some());
+        let has_all_cases = !is_spread && self.pairwise.is_none() && self.own.evidence().is_none();
+        failed.retain(|case| has_all_cases || case.stable == StableResult::Passed);
+        let cases = failed.into_iter().map(|case| case.case.clone()).collect();
+        ControlTest { metric: Some(self.own.name.clone()), cases, has_all_cases, pods: None }
     }
 
     /// The mean of stable in the last measurement of a comparison.

@@ -1,6 +1,7 @@
-//! Stops the timers of a rollout while its agent is suspended.
+//! Moves the timers of a rollout by the time that does not count: a suspension, or a jump of the
+//! clock.
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 
 use crate::state::active::{Phase, PodProgress};
 use crate::state::pods::Unmeasured;
@@ -15,6 +16,21 @@ impl RolloutState {
         } else if let Some(lost) = self.pods.timers.suspended.resume(now) {
             self.timers().into_iter().for_each(|time| *time = after(*time, lost));
             self.pods.timers.unsuspended_at = Some(now);
+        }
+    }
+
+    /// Moves each timer by a `jump` of the clock into the future. Each rule corrects a time that is
+    /// in the future, as after a jump back.
+    pub(crate) fn note_clock_jump(&mut self, jump: SignedDuration) {
+        if !jump.is_positive() {
+            return;
+        }
+        self.timers().into_iter().for_each(|time| *time = after(*time, jump));
+        let pods = &mut self.pods;
+        let of_check = pods.running.release_check.as_mut().map(|check| &mut check.since);
+        let of_standstill = pods.standstill.as_mut().map(|standstill| &mut standstill.since);
+        for time in [of_check, of_standstill, pods.timers.suspended.0.as_mut()].into_iter().flatten() {
+            *time = after(*time, jump);
         }
     }
 
@@ -51,6 +67,14 @@ impl RolloutState {
                 .into_iter()
                 .flatten(),
         );
+        all.extend(&mut pods.timers.broken_since);
+        all.extend(pods.hold.as_mut().map(|hold| &mut hold.since));
+        let of_failure = pods.timers.failure.as_mut().and_then(|failure| failure.control.as_mut());
+        let of_restart = pods.running.restart_check.as_mut().map(|check| &mut check.control);
+        for pod in of_failure.into_iter().chain(of_restart).map(|control| &mut control.pod) {
+            all.push(&mut pod.requested_at);
+            all.extend([&mut pod.blocked_since, &mut pod.ready_since, &mut pod.failed_at].into_iter().flatten());
+        }
         all.extend(self.background.as_mut().and_then(|it| it.problem.as_mut()).map(|problem| &mut problem.since));
         all.extend(self.routes.as_mut().map(|routes| &mut routes.since));
         all

@@ -12,6 +12,7 @@ use crate::input::git::{AgentOrigin, EditStage, GitView, ManifestStatus};
 use crate::input::serving::Substitute;
 use crate::input::version::{AgentVersion, UnresolvedReference};
 use crate::input::world::World;
+use crate::rules::control::restart;
 use crate::rules::outcome::Transition;
 use crate::rules::pods::{missing, room};
 use crate::rules::waiting::WaitReason;
@@ -271,6 +272,7 @@ fn progress(agent: &AgentContext<'_>, next: &Transition) -> Option<String> {
     let undeployed = if is_held { holds::wait_for_revert(agent, &next.state) } else { None };
     let undeployed = undeployed.as_ref().map(ToString::to_string);
     let message = message.or_else(|| reverting(agent, next)).or_else(|| retrying(agent, next)).or(undeployed);
+    let message = message.or_else(|| restart::message(agent, &next.state).filter(|_| !is_on_trial));
     let message = message.or_else(|| delivery::partial(agent, &next.state).map(|finding| finding.message));
     let check = if is_on_trial { None } else { images::pending_pull(agent, &next.state) };
     message.or(check).or_else(|| first_version::pending_test(agent, &next.state))

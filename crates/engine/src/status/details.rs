@@ -10,6 +10,7 @@ use jiff::SignedDuration;
 use serde::{Deserialize, Serialize};
 
 use super::verdict::ReleaseVerdict;
+use crate::state::hold::HoldKind;
 use crate::state::recorded::belongs_to;
 use serin_base::ids::CommitSha;
 use serin_base::object::{Object, short_hash};
@@ -28,6 +29,9 @@ pub struct StatusDetails {
     /// Set for a followed Deployment, and while git has an edit that stable does not run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub revert: Option<RevertState>,
+    /// Set while the release is held.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hold: Option<HoldKind>,
     /// What weakens the protection of the agent, or makes the rest of the status imprecise.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,

@@ -91,6 +91,7 @@ pub(crate) fn render(
     let details = StatusDetails {
         release: released.details,
         revert: report.revert.clone(),
+        hold: next.state.hold().map(|hold| hold.kind),
         warnings: Vec::from_iter(next.state.unguarded_warning()),
         old_stable_pods: old_stable_pods(agent, &next.state),
         is_rollback_blocked: rollback::is_blocked(agent, &next.state),

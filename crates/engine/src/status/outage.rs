@@ -8,7 +8,7 @@ use crate::input::serving::{Serving, Substitute};
 use crate::rules::conversations::test_secrets;
 use crate::state::active::ActiveRollout;
 use crate::state::check::CheckOutcome;
-use crate::state::failure::HeldFailure;
+use crate::state::failure::PendingFailure;
 use crate::state::recorded::RolloutState;
 use crate::state::stable_check::StableFinding;
 use serin_api::conditions::Reason;
@@ -106,7 +106,12 @@ fn finding(agent: &AgentContext<'_>, state: &RolloutState) -> Option<String> {
     }
 }
 
-fn of_kept(agent: &AgentContext<'_>, state: &RolloutState, rollout: &ActiveRollout, failure: &HeldFailure) -> String {
+fn of_kept(
+    agent: &AgentContext<'_>,
+    state: &RolloutState,
+    rollout: &ActiveRollout,
+    failure: &PendingFailure,
+) -> String {
     let role = if state.pods.running.stand_in.is_some() {
         "the failed candidate serves in its place"
     } else if failure.evidence.has_required_case {

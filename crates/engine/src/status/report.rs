@@ -9,6 +9,7 @@ use crate::input::context::AgentContext;
 use crate::input::deployment::{Deployment, delivered_weight};
 use crate::input::git::{AgentOrigin, DecisionProgress, FailureSource, GitView, OverlayView};
 use crate::input::routes::{LiveRoutes, reaching_users};
+use crate::rules::control::restart;
 use crate::rules::gaps;
 use crate::rules::on_edit;
 use crate::rules::outcome::Transition;
@@ -138,8 +139,11 @@ pub(crate) fn report(
     report.awaited = awaited(agent, next, decision);
     report.waits_for = waits_for(agent, next, decision);
     if let Some(why) = problem {
-        let colon = if report.message.is_empty() { "" } else { ": " };
-        report.message = format!("{}{colon}{why}", report.message);
+        // A hold can have the same cause.
+        if !report.message.contains(why) {
+            let colon = if report.message.is_empty() { "" } else { ": " };
+            report.message = format!("{}{colon}{why}", report.message);
+        }
         report.waiting_for = Some(why.clone());
     }
     report
@@ -204,7 +208,10 @@ fn waiting_for(
     decision: Option<&Decision>,
     revert: &RevertState,
 ) -> Option<String> {
-    let waiting = next.waiting.as_ref().map(ToString::to_string);
+    let waiting = match next.state.hold() {
+        Some(hold) => Some(hold.to_string()),
+        None => next.waiting.as_ref().map(ToString::to_string),
+    };
     let revert = revert.message().map(str::to_owned);
     match next.state.active.as_ref().map(|rollout| (&rollout.phase, &rollout.id)) {
         Some((Phase::Stepping(_), _)) => waiting,
@@ -289,6 +296,7 @@ fn message(agent: &AgentContext<'_>, next: &Transition, waiting: Option<&str>) -
         revert::outdated_tests(&next.state),
         in_place::unreverted_commits(agent, &next.state),
         traffic::caveat(agent, &next.state).map(str::to_owned),
+        restart::message(agent, &next.state).filter(|_| next.state.hold().is_none()),
         mode::of(agent).pending_pull(agent, &next.state),
         first_version::pending_test(agent, &next.state),
         room,

@@ -115,7 +115,7 @@ impl WaitsFor {
             WaitReason::Frozen { freeze, .. } => Self::of_freeze(freeze.until),
             WaitReason::Suspended(_) => Self::of(WaitCause::Suspension),
             WaitReason::Resume { .. } => Self::of(WaitCause::Resume),
-            WaitReason::Undecided { .. } => Self::of(WaitCause::Undecided),
+            WaitReason::Undecided { .. } | WaitReason::Review(_) => Self::of(WaitCause::Undecided),
             WaitReason::CannotMeasure { message, is_overdue, .. } => {
                 Self { needs_person: *is_overdue, problem: Some(message.clone()), ..Self::of(WaitCause::MetricValue) }
             }

@@ -19,8 +19,8 @@ use serin_base::ids::Digest;
 use serin_base::object::{Object, Part};
 use serin_workload::AgentSide;
 
-/// Adds the gate to the Deployment of the `candidate`, if it needs one. Without a rollout, the
-/// pod only pulls its images.
+/// Adds the gate to the Deployment of the `candidate`, if it needs one. A lone pod has no
+/// rollout, and its gate never opens.
 pub(super) fn add(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>, version: &Digest, candidate: &mut Object) {
     if agent.isolation != Isolation::ReadinessGate {
         return;

@@ -11,9 +11,10 @@ use crate::input::deployment::{Deployment, own_canary};
 use crate::input::git::{AgentOrigin, GitView, ManifestStatus};
 use crate::plan::{Plan, PlannedWrite, Stage, Write};
 use crate::routing::{ROUTERS, RouteChanges, bypasses_service};
+use crate::rules::control::LonePod;
 use crate::rules::inherited;
 use crate::rules::replicas::{DeploymentTarget, DeploymentTargets};
-use crate::rules::{floating_tags, isolation, routes};
+use crate::rules::{isolation, routes};
 use crate::state::active::{ActiveRollout, Phase};
 use crate::state::recorded::RolloutState;
 use crate::writes::autoscaler;
@@ -51,6 +52,7 @@ pub(crate) fn plan(
     agent: &AgentContext<'_>,
     state: &RolloutState,
     targets: DeploymentTargets,
+    lone_pod: Option<&LonePod>,
     plan: &mut Plan,
 ) -> WorkloadErrors {
     let mut workloads =
@@ -59,7 +61,7 @@ pub(crate) fn plan(
     workloads.routes(state);
     workloads.signing_keys();
     workloads.stable(state, targets.stable);
-    workloads.candidate(state, targets.candidate);
+    workloads.candidate(state, targets.candidate, lone_pod);
     workloads.errors.candidate = readiness_gate::plan(agent, state, workloads.plan).or(workloads.errors.candidate);
     workloads.scaling(rollout);
     workloads.eval_worker();
@@ -223,10 +225,10 @@ impl Workloads<'_> {
     }
 
     /// Plans the objects of the candidate.
-    fn candidate(&mut self, state: &RolloutState, target: DeploymentTarget) {
+    fn candidate(&mut self, state: &RolloutState, target: DeploymentTarget, lone_pod: Option<&LonePod>) {
         let name = names::candidate_deployment(&self.agent.key.name);
         let needed = match target {
-            DeploymentTarget::Update { replicas } => self.update_candidate(state, &name, replicas),
+            DeploymentTarget::Update { replicas } => self.update_candidate(state, &name, replicas, lone_pod),
             DeploymentTarget::Scale { replicas } => {
                 self.scale(&name, replicas);
                 Needed::All
@@ -238,17 +240,21 @@ impl Workloads<'_> {
         }
     }
 
-    fn update_candidate(&mut self, state: &RolloutState, name: &str, replicas: u32) -> Needed {
-        let rollout = state.active.as_ref();
-        let pull = floating_tags::due_pull(self.agent, &state.pods.running.images);
-        let pull = pull.map(|pull| floating_tags::version_of_pull(self.agent, &pull));
+    fn update_candidate(
+        &mut self,
+        state: &RolloutState,
+        name: &str,
+        replicas: u32,
+        lone_pod: Option<&LonePod>,
+    ) -> Needed {
+        let rollout = state.active.as_ref().filter(|_| lone_pod.is_none());
         let version = match rollout.map(|rollout| &rollout.phase) {
             // The commit of the promotion has moved the candidate into the spec.
             Some(Phase::Promoting) => Some(&self.agent.stable),
             Some(Phase::Stepping(_) | Phase::AwaitingPromotion { .. } | Phase::RollingBack { .. }) => {
                 self.agent.candidate.as_ref()
             }
-            None => pull.as_ref(),
+            None => lone_pod.map(|pod| &pod.version),
         };
         let Some(version) = version.filter(|_| self.agent.name_conflict(name).is_none()) else {
             return Needed::Only(Vec::new());
@@ -264,13 +270,9 @@ impl Workloads<'_> {
                         let limits = json!({"maxSurge": max_surge, "maxUnavailable": max_unavailable});
                         deployment.set(&["spec", "strategy", "rollingUpdate"], limits);
                     }
-                    pod_template::complete(
-                        self.agent,
-                        AgentSide::Candidate,
-                        version,
-                        &state.pods.running.images,
-                        deployment,
-                    );
+                    let mut images = state.pods.running.images.clone();
+                    images.pins.extend(lone_pod.map(|pod| (pod.annotation().clone(), pod.pins.clone())));
+                    pod_template::complete(self.agent, AgentSide::Candidate, version, &images, deployment);
                 }
                 let needed = objects.iter().map(Object::key).collect();
                 for object in objects {

@@ -17,12 +17,16 @@ use serin_base::ids::MetricValue;
 use serin_base::object::short_hash;
 use serin_base::text::{inert, without_controls};
 use serin_manifest::{read_cases, skipped_lines};
+use serin_measurement::request::ControlCases;
 use serin_measurement::request::ConversationPurpose;
 use serin_measurement::request::{ConversationRequest, MeasuredValue, MeasurementTarget};
 use serin_workload::AgentSide;
 
 /// How many warnings a measurement has. A commit message quotes them.
 pub(super) const MAX_WARNINGS: usize = 3;
+
+/// As many as `serin init` writes, which is enough to show one text for all messages.
+const CASES_OF_CONTROL: usize = 12;
 
 /// The finished conversations of one measurement. A retry after an error does not repeat them.
 #[derive(Default)]
@@ -48,11 +52,11 @@ pub(super) async fn hold(
     limits: BatchSettings<'_>,
 ) -> Result<Observation, NoValue> {
     let cases = cases_of(request)?;
+    // No case may run outside a rollout.
+    if cases.is_empty() && (request.runs_alone() || request.control_cases.is_some()) {
+        return Ok(MeasuredValue { value: MetricValue::ZERO, warnings: Vec::new() }.into());
+    }
     if request.runs_alone() {
-        // No case may run outside a rollout.
-        if cases.is_empty() {
-            return Ok(MeasuredValue { value: MetricValue::ZERO, warnings: Vec::new() }.into());
-        }
         let names = request.known_failures.as_ref().map(|known| {
             let failed = cases.iter().filter(|case| known.contains(&case.id()));
             failed.map(|case| without_controls(&case.name)).collect()
@@ -123,6 +127,9 @@ pub(super) fn cases_of(request: &ConversationRequest) -> Result<Vec<TestCase>, S
     if matches!(request.purpose, ConversationPurpose::Retest | ConversationPurpose::ReleaseCheck) {
         cases.retain(|case| request.query.confirms && case.may_repeat());
     }
+    if let Some(failed) = &request.control_cases {
+        select_for_control(&mut cases, failed);
+    }
     let waived = cases.iter_mut().filter(|case| request.waived.cases.contains(&without_controls(&case.name)));
     waived.for_each(TestCase::waive);
     if cases.iter().any(TestCase::needs_prices) {
@@ -130,6 +137,14 @@ pub(super) fn cases_of(request: &ConversationRequest) -> Result<Vec<TestCase>, S
         request.pricing(AgentSide::Candidate)?;
     }
     Ok(cases)
+}
+
+fn select_for_control(cases: &mut Vec<TestCase>, failed: &ControlCases) {
+    let has_failed = |case: &TestCase| failed.names.contains(&without_controls(&case.name));
+    cases.retain(TestCase::may_repeat);
+    cases.sort_by_key(|case| !has_failed(case));
+    let named = cases.iter().filter(|case| has_failed(case)).count();
+    cases.truncate(if failed.is_complete && named > 0 { named } else { named.max(CASES_OF_CONTROL) });
 }
 
 /// How the cases differ from their files. `serin check` cannot say that for a ConfigMap that is

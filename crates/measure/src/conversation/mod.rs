@@ -133,7 +133,7 @@ pub(super) async fn measure(
     let started = Instant::now();
     let mut candidate = pods(source, request, access, AgentSide::Candidate, &settings).await?;
     let is_of_candidate = request.purpose == ConversationPurpose::Candidate;
-    if is_of_candidate && candidate.is_empty() {
+    if (is_of_candidate || request.purpose == ConversationPurpose::Control) && candidate.is_empty() {
         return Err("the candidate has no ready pod".to_owned().into());
     }
     let mut stable = pods(source, request, access, AgentSide::Stable, &settings).await?;
@@ -186,10 +186,12 @@ fn wait_for(side: AgentSide, request: &ConversationRequest) -> ServerWait {
     match request.purpose {
         ConversationPurpose::Candidate if decides => until_deadline,
         ConversationPurpose::InPlace => until_deadline,
+        ConversationPurpose::Control if decides => ServerWait::ForAll,
         ConversationPurpose::FirstVersion | ConversationPurpose::Retest | ConversationPurpose::ReleaseCheck => {
             ServerWait::ForAll
         }
         ConversationPurpose::Candidate
+        | ConversationPurpose::Control
         | ConversationPurpose::StableBesideCandidate { .. }
         | ConversationPurpose::StableAlone { .. } => ServerWait::Ended,
     }
@@ -225,6 +227,11 @@ impl ConversationParties<'_> {
                 let mut observed = hold(&runner, target, request, finished, limits).await?;
                 observed.details.suspect = finished.log.replies.suspect(&target.metric);
                 Ok(observed)
+            }
+            ConversationPurpose::Control => {
+                let comparison = Comparison::OfFailures;
+                let runner = CaseRunner { candidate, stable: Some(stable), judge, comparison, kind: TryKind::Only };
+                hold(&runner, target, request, finished, limits).await
             }
             ConversationPurpose::FirstVersion
             | ConversationPurpose::Retest

@@ -110,6 +110,7 @@ impl Agent {
                 service_hosts: Vec::new(),
                 tested_workload: None,
                 suspect: None,
+                control_cases: None,
                 agent,
                 query,
                 protocol,

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::clock_jumps::ClockJumps;
 use super::credential_digests::CredentialDigests;
 use super::measurements::Measurements;
 use super::own_writes::OwnWrites;
@@ -26,6 +27,7 @@ pub(crate) struct AgentMemory {
     pub(crate) followed: FollowMemory,
     pub(crate) neighbours: IndexCache<NeighbourIndex>,
     pub(crate) workloads: IndexCache<WorkloadIndex>,
+    pub(super) clock_jumps: ClockJumps,
     pub(super) credential_digests: CredentialDigests,
     pub(super) refused_writes: RefusedWrites,
     pub(super) signing_keys: SigningKeys,
@@ -45,6 +47,7 @@ impl AgentMemory {
             followed: FollowMemory::default(),
             neighbours: IndexCache::default(),
             workloads: IndexCache::default(),
+            clock_jumps: ClockJumps::default(),
             credential_digests: CredentialDigests::default(),
             refused_writes: RefusedWrites::default(),
             signing_keys: SigningKeys::default(),
@@ -56,6 +59,7 @@ impl AgentMemory {
         self.measurements.forget(agent);
         self.refused_writes.forget(agent);
         self.followed.forget(agent);
+        self.clock_jumps.forget(agent);
     }
 
     /// Forgets everything that another leader may have changed.
@@ -63,5 +67,6 @@ impl AgentMemory {
         self.measurements.clear();
         self.upcoming.clear();
         self.refused_writes.clear();
+        self.clock_jumps.clear();
     }
 }

@@ -4,6 +4,7 @@
 pub mod access;
 mod apply;
 mod carry_out;
+mod clock_jumps;
 mod content;
 pub mod credential_digests;
 pub(super) mod evidence;
@@ -15,6 +16,7 @@ pub mod observe;
 mod origin;
 mod own_writes;
 pub(super) mod pods;
+mod recheck;
 mod refused_writes;
 pub(super) mod remembered_state;
 mod routers;
@@ -77,7 +79,9 @@ impl Controller {
         // 2. Read the objects around the agent, and evaluate its rollout.
         let mut world = self.read_world(&pass, &applied, live).await?;
         let now = self.clock.now();
-        let mut evaluation = evaluate(&world, now);
+        let jumped = self.clock.jumped();
+        world.clock_jump = self.agents.clock_jumps.since_last_pass(agent, jumped);
+        let mut evaluation = self.evaluate_with_evidence(&mut world, now).await?;
         if let Some((source, loaded)) = &pass.managing
             && let Some(abort) = last_change::abort_in_git(source, agent, &loaded.commit, &evaluation.facts).await
         {
@@ -98,6 +102,7 @@ impl Controller {
         // Each failed fetch wakes the agents that wait for it, so another one at once would loop.
         let awaits_retry = evaluation.awaits_fetch && world.blockers.git == GitReach::Unreachable;
         let mut next = self.finish_pass(leading, &pass, &applied, &world, evaluation, now).await?;
+        self.agents.clock_jumps.note_pass(agent, jumped);
         next.now.extend(applied.next.now.into_iter().filter(|task| !(awaits_retry && matches!(task, Task::Fetch(_)))));
         next.now.extend(other_syncs);
         next.later.extend(applied.retry);

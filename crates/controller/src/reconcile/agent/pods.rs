@@ -33,6 +33,17 @@ pub(super) async fn pods_of(cluster: &dyn ClusterReader, agent: &Object) -> Resu
     Ok(pods)
 }
 
+/// The same from the API server itself.
+pub(super) async fn pods_from_server(
+    cluster: &dyn ClusterReader,
+    agent: &Object,
+) -> Result<Vec<Arc<Object>>, ClusterError> {
+    let label = (workload_kind(agent).pod_label(), agent.name());
+    let mut pods = cluster.list_labelled_from_server(&Kind::POD, Some(agent.namespace()), label).await?;
+    pods.retain(|pod| agent_of_pod(pod) == Some(agent.name()));
+    Ok(pods)
+}
+
 impl Controller {
     /// Adds the pods to the world of an agent, if the engine needs them.
     pub(super) async fn observe_pods(&self, agent: &AgentKey, world: &mut World) {

@@ -50,6 +50,7 @@ impl RolloutLine {
     pub(crate) fn of_active(agent: &AgentKey, report: &RolloutReport) -> Option<Self> {
         let rollout = report.state.active.as_ref()?;
         let text = match report.step.filter(|_| report.phase == PhaseName::Stepping) {
+            _ if let Some(hold) = report.state.hold() => hold.to_string(),
             Some(at) => {
                 let step = rollout.steps.get(at.number - 1).and_then(Step::read).map(|step| step.to_string());
                 let waits = if report.awaited == Some(Awaited::Person) { "; waits for a person" } else { "" };

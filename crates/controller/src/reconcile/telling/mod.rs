@@ -159,12 +159,15 @@ impl Controller {
         host.board.update(agent, Vec::new(), None).then(|| self.later(task, announce::DELAY))
     }
 
-    /// Tells once that an agent is stuck, or waits for a person.
+    /// Tells once that an agent is stuck, holds a release, or waits for a person.
     fn call_person(&self, agent: &AgentKey, AgentNews { live, report, problem, is_first }: &AgentNews<'_>) {
         let active = report.state.active.as_ref().map(|it| (&it.id, it.candidate.title.as_str()));
         let mut calls = self.telling.calls.lock();
         let (event, what, rollout, detail) = match problem {
             Some((reason, message)) => (NotificationEvent::Stuck, reason.clone(), active, message),
+            None if let Some(hold) = report.state.hold() => {
+                (NotificationEvent::Waiting, format!("held-{}", hold.since.as_second()), active, &report.message)
+            }
             None if report.awaited == Some(Awaited::Person) => {
                 // Without a rollout, it is the review of a rollback or of a new candidate.
                 let rejected = report.state.rejected.last().filter(|it| it.removed_by.is_none());

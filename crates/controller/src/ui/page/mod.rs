@@ -96,6 +96,7 @@ impl StateBadge {
     fn of_release(release: &ReleaseView) -> Self {
         let (look, label) = match release.outcome {
             ReleaseOutcome::InProgress => ("busy", "In progress"),
+            ReleaseOutcome::Held => ("busy", "Held"),
             ReleaseOutcome::Promoted => ("good", "Promoted"),
             ReleaseOutcome::Restored => ("good", "Restored"),
             ReleaseOutcome::Applied => ("good", "Applied"),

@@ -269,6 +269,21 @@ impl<'a> Pod<'a> {
         is_broken.then(|| started.map_or(self.since, |started| started.max(self.since)))
     }
 
+    /// How long a container has run before its last exit.
+    pub(crate) fn last_run_seconds(&self) -> Option<u32> {
+        let ends = containers(self.object).filter_map(|container| {
+            let now = container.pointer("/state/terminated").filter(|_| container["ready"] != true);
+            now.or_else(|| container.pointer("/lastState/terminated"))
+        });
+        let seconds = |end: &Value| {
+            // The runtime reports the epoch as the start of a command that it cannot execute.
+            let started = time(&end["startedAt"]).filter(|started| *started > Timestamp::UNIX_EPOCH);
+            let run = started.zip(time(&end["finishedAt"])).map(|(started, finished)| elapsed(started, finished));
+            u32::try_from(run.unwrap_or_default().as_secs()).unwrap_or(u32::MAX)
+        };
+        ends.map(seconds).max()
+    }
+
     /// How long the containers of a ready pod have needed, without the time behind a gate.
     pub(crate) fn start_duration(&self) -> Option<SignedDuration> {
         let of_containers =

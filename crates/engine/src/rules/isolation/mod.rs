@@ -6,6 +6,7 @@
 mod readiness_gate;
 pub(crate) mod selector;
 
+use crate::input::canary::CanaryPurpose;
 use crate::input::context::AgentContext;
 use crate::input::routes::narrowed_service;
 use crate::rules::pods::surge;
@@ -69,9 +70,14 @@ pub(crate) fn must_hide(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout
     if is_always_narrowed(agent, rollout) {
         return false;
     }
+    // The pod of a control has a gate of its own, where the agent can have one.
+    let is_candidate_gone = agent.canary_purpose() != Some(CanaryPurpose::Rollout);
+    if agent.isolation == Isolation::Selector && agent.state.control().is_some() && is_candidate_gone {
+        return true;
+    }
     let is_due = rollout.is_some_and(|rollout| is_due(agent, rollout));
     // Stable is broken, so it may never get the pods that the traffic waits for below.
-    if is_due && rollout.and_then(|rollout| agent.held_failure(rollout)).is_some_and(|failure| failure.is_kept) {
+    if is_due && rollout.and_then(|rollout| agent.pending_failure(rollout)).is_some_and(|failure| failure.is_kept) {
         return true;
     }
     let total = agent.total_replicas();

@@ -2,8 +2,10 @@
 
 use jiff::{SignedDuration, Timestamp};
 
+use crate::input::canary::CanaryPurpose;
 use crate::input::context::AgentContext;
 use crate::input::pod::{Pod, PodState};
+use crate::state::hold::Hold;
 use crate::state::pods::PodRecord;
 use crate::state::stability::with_restarts;
 use serin_api::conditions::{ConditionType, Reason};
@@ -53,6 +55,16 @@ impl MissingPods {
         before.filter(is_same).map_or(message.clone(), str::to_owned)
     }
 
+    /// The same without the words that change from one attempt to the next.
+    pub(crate) fn stable_message(&self) -> String {
+        if self.is_changing { self.topic.clone() } else { self.message(None) }
+    }
+
+    /// Whether Kubernetes reports an error, so that the pods are not only slow.
+    pub(crate) fn is_error(&self) -> bool {
+        self.reason == Reason::PodsFailing
+    }
+
     /// Whether it has lasted for [`PATIENCE`].
     pub(crate) fn is_lasting(&self, now: Timestamp) -> bool {
         elapsed(self.since, now) >= PATIENCE
@@ -86,7 +98,12 @@ pub(crate) fn to_report(agent: &AgentContext<'_>, record: &PodRecord) -> Option<
         return Some(of_stable.map_or_else(without_pods, |missing| MissingPods { reason, ..missing }));
     }
     let unstable = record.repeated_failures().map(|failures| long_ago(Reason::PodsFailing, failures.to_string()));
-    let of_candidate = unstable.or_else(|| of_version(agent, AgentSide::Candidate));
+    let mut of_candidate = unstable.or_else(|| of_version(agent, AgentSide::Candidate));
+    // A held release harms no user, and its hold has a deadline of its own.
+    let is_patient = |hold: &Hold| elapsed(hold.since, agent.now) < agent.progress_deadline();
+    if let Some(missing) = of_candidate.as_mut().filter(|_| record.hold.as_deref().is_some_and(is_patient)) {
+        missing.since = agent.now;
+    }
     let first =
         of_stable.into_iter().chain(of_candidate).chain(restarting).min_by_key(|cause| !cause.is_lasting(agent.now))?;
     // A new problem does not degrade the agent, so that no alert fires.
@@ -125,6 +142,7 @@ fn causes(agent: &AgentContext<'_>, side: AgentSide) -> Vec<MissingPods> {
     };
     let pods = match side {
         AgentSide::Stable => "pods of stable",
+        AgentSide::Candidate if matches!(agent.canary_purpose(), Some(CanaryPurpose::Control(_))) => "new pods",
         AgentSide::Candidate => "pods of the candidate",
     };
     let refused = deployment.refusal.iter().map(|refusal| {

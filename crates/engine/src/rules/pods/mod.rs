@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `stability` | pods that fail after they were ready |
 //! | `missing` | why a version does not get its pods |
-//! | `broken` | pods that definitely fail, and need not get the whole deadline |
+//! | `broken` | what the pods of a candidate prove |
 //! | `room` | how many pods fit into a quota |
 //! | `surge` | a rollout without extra pods |
 //! | `registration` | pods that a load balancer may not know yet |

@@ -11,7 +11,7 @@ use crate::state::active::{ActiveRollout, Phase};
 use crate::state::check::{CheckCause, CheckRecord};
 use crate::state::recorded::RolloutState;
 use crate::state::release_check::{ObservedConfigMap, ObservedRelease, ObservedSibling, ReleaseCheck, SiblingChange};
-use serin_api::pods::time;
+use serin_api::pods::last_write;
 use serin_api::siblings::template_digest;
 use serin_api::version::content::digest_of;
 use serin_api::workload::{RestartMarkers, images_of};
@@ -94,6 +94,7 @@ fn observe_sibling(sibling: &AppWorkload, before: Option<&ObservedSibling>) -> O
 
 fn observe_config_map(live: &Object, before: Option<&ObservedConfigMap>, now: Timestamp) -> ObservedConfigMap {
     let digest = digest_of(live);
+    // Serin can see a change much later than the pods do.
     let written_at = last_write(live);
     let changed_at = match before {
         Some(before) if before.digest == digest => before.changed_at,
@@ -103,9 +104,4 @@ fn observe_config_map(live: &Object, before: Option<&ObservedConfigMap>, now: Ti
         None => None,
     };
     ObservedConfigMap { digest, written_at, changed_at }
-}
-
-/// Serin can see a change much later than the pods do, so it takes the time of the API server.
-fn last_write(config_map: &Object) -> Option<Timestamp> {
-    config_map.at("/metadata/managedFields")?.as_array()?.iter().filter_map(|entry| time(&entry["time"])).max()
 }

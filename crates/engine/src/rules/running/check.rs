@@ -160,6 +160,7 @@ fn ask<'a>(
             metric,
             purpose,
             suspect: None,
+            control_cases: None,
             known_failures: known_failures.clone(),
             name: format!("{name}-{number}"),
             attempt: format!("{}/{}/{}", record.inputs, record.at, record.attempts),

@@ -7,6 +7,7 @@ use jiff::Timestamp;
 use super::schedule::{MessageOccasion, NextVersion, TestTime, TestedPods, has_come, message_time};
 use crate::input::context::AgentContext;
 use crate::input::pod::{Pod, PodState};
+use crate::rules::control::restart;
 use crate::rules::conversations::{StableQuestion, is_test};
 use crate::rules::measuring::find_template;
 use crate::rules::outcome::Transition;
@@ -66,6 +67,7 @@ fn run(agent: &AgentContext<'_>, next: &mut Transition) {
         metric: &metric,
         purpose,
         suspect: suspect.clone(),
+        control_cases: None,
         name: "stable-check".to_owned(),
         attempt,
     };
@@ -177,17 +179,23 @@ pub(super) fn time_of_message(agent: &AgentContext<'_>, state: &RolloutState, po
         next_version: next_version(agent, rollout),
     };
     match message_time(test, pods, agent.now) {
+        // The restart is about to end this outage.
+        TestTime::Due(_) if restart::withheld(agent).is_some() => TestTime::Due(agent.now),
         time @ TestTime::Repeats(_) => outdated_since(agent, state).map_or(time, TestTime::Due),
         time => time,
     }
 }
 
 fn next_version(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>) -> NextVersion {
+    // People revoke the previous key, and the restart must then not wait.
+    if restart::withheld(agent).is_some() {
+        return NextVersion::Observed;
+    }
     if rollout.is_none() && agent.candidate.is_none() {
         return NextVersion::None;
     }
     match rollout.and_then(|rollout| agent.steps().get(rollout.steps_done()?)) {
-        _ if agent.freeze().is_some() => NextVersion::Held,
+        _ if agent.freeze().is_some() || agent.state.hold().is_some() => NextVersion::Held,
         Some(Step::Pause(Pause::Indefinite)) => NextVersion::Held,
         Some(Step::Analysis(_)) if agent.is_candidate_hidden => NextVersion::InTests,
         Some(Step::Analysis(_) | Step::Pause(Pause::For(_))) => NextVersion::Observed,
@@ -199,7 +207,7 @@ pub(super) fn stable_pods(agent: &AgentContext<'_>, state: &RolloutState, waitin
     let is_reached = agent.cut_off(AgentSide::Stable).is_none();
     TestedPods {
         are_settled: is_reached && !is_in_transition(agent, state, waiting) && has_settled_pods(agent),
-        were_restarted: agent.last_restart(AgentSide::Stable).is_some(),
+        were_restarted: agent.last_restart(AgentSide::Stable).is_some() || restart::withheld(agent).is_some(),
     }
 }
 
@@ -255,5 +263,6 @@ fn outdated_since(agent: &AgentContext<'_>, state: &RolloutState) -> Option<Time
     // An earlier message has reached none of the pods that are ready now.
     let ready = agent.current_pods(AgentSide::Stable).filter(|pod| pod.state == PodState::Ready);
     let ready_at = if state.pods.running.stand_in.is_some() { ready.map(|pod| pod.since).min() } else { None };
-    failed_at.max(ready_at).filter(|at| *at > check.at)
+    let restarted_at = restart::open_check(state).map(|control| control.pod.requested_at);
+    failed_at.max(ready_at).max(restarted_at).filter(|at| *at > check.at)
 }

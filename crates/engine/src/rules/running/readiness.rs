@@ -136,8 +136,10 @@ fn judge(
         UpdateProgress::Held(why) if has_lasted(check.since, RESTART_TIME) => {
             Readiness::Blocked(format!("{name} {why}"))
         }
-        // An old pod can fail its probe for a moment, while it is the only one that serves.
-        UpdateProgress::Stuck { why, since } if has_lasted(since, RESTART_TIME) => {
+        // An old pod that fails its probe can recover, and Kubernetes then goes on.
+        UpdateProgress::Stuck { why, since } | UpdateProgress::Obstructed { why, since }
+            if has_lasted(since, deadline) =>
+        {
             Readiness::Blocked(format!("{name} {why}"))
         }
         UpdateProgress::Failing { why, since }
@@ -145,7 +147,10 @@ fn judge(
         {
             Readiness::FailedByVersion(format!("{name} {why}"))
         }
-        UpdateProgress::Held(why) | UpdateProgress::Failing { why, .. } => {
+        UpdateProgress::Stuck { why, since } if has_lasted(since, RESTART_TIME) => {
+            waiting(agent, format!("{name}, which {why}"))
+        }
+        UpdateProgress::Held(why) | UpdateProgress::Failing { why, .. } | UpdateProgress::Obstructed { why, .. } => {
             waiting(agent, format!("{name}, which {why}"))
         }
         UpdateProgress::Updating { since, runs_unready } if has_lasted(since, deadline) => {

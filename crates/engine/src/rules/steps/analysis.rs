@@ -16,6 +16,7 @@ use crate::rules::measuring::{
     FoundTemplate, MIN_INTERVAL, Measuring, NextMeasurement, RETRY, Reading, find_template, new_record,
 };
 use crate::rules::outcome::{CandidateFailure, StepOutcome};
+use crate::rules::step_selection::StepSelection;
 use crate::rules::steps::pause;
 use crate::rules::waiting::{Wait, WaitReason};
 use crate::rules::{explaining, judging};
@@ -150,6 +151,14 @@ impl Pass<'_> {
     /// Why the step waits for a person after all measurements.
     fn undecided(&self, metrics: &[Metric]) -> Option<WaitReason> {
         let message = self.verdicts(metrics, judging::held)?;
+        // Users get no answers from stable, so only a required case is worth the wait.
+        let is_required = |records: MetricRecords<'_>| {
+            records.own.confirmation().and_then(|found| found.held_case()).is_some_and(|case| case.required)
+        };
+        let has_required_case = metrics.iter().filter_map(|metric| self.analysis.records(metric)).any(is_required);
+        if StepSelection::of(self.agent, self.rollout) == StepSelection::Takeover && !has_required_case {
+            return None;
+        }
         let resume = resume_value(&self.rollout.id, self.number);
         let is_resumed = pause::resumed(self.agent) == Some(&resume);
         (!is_resumed).then(|| WaitReason::Undecided {

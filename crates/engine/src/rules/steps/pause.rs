@@ -60,6 +60,6 @@ pub(super) fn is_delivered(agent: &AgentContext<'_>, rollout: &ActiveRollout, re
 }
 
 /// The value of the annotation that resumes a step.
-pub(super) fn resumed<'a>(agent: &AgentContext<'a>) -> Option<&'a str> {
+pub(in crate::rules) fn resumed<'a>(agent: &AgentContext<'a>) -> Option<&'a str> {
     agent.steering(names::RESUME_ANNOTATION)
 }

@@ -10,14 +10,14 @@ use crate::input::context::AgentContext;
 use crate::input::pod::{Pod, PodState};
 use crate::rules::outcome::{CandidateFailure, StepOutcome};
 use crate::rules::pods;
-use crate::rules::pods::room;
+use crate::rules::pods::{broken, room};
 use crate::rules::waiting::{OtherFault, Wait, WaitReason};
 use crate::state::active::{ActiveRollout, PodProgress};
+use crate::state::control::ControlTest;
 use crate::state::failure::{Explanation, FailureEvidence};
 use crate::state::pods::PodRecord;
+use serin_api::conditions::ConditionType;
 use serin_api::duration::{after, elapsed, render_duration};
-use serin_api::names::candidate_deployment;
-use serin_base::object::{Kind, ObjectKey};
 use serin_base::text::counted;
 use serin_manifest::decision::RollbackReason;
 use serin_measurement::cases::StableResult;
@@ -59,8 +59,21 @@ pub(crate) fn check(
         PodProgress::Starting => PodProgress::Starting,
         PodProgress::Available | PodProgress::Missing { .. } => PodProgress::Available,
     };
-    let has_fault = available < needed || record.failures.candidate.instability.is_some();
-    if let Some(fault) = other_fault(agent, rollout, record).filter(|_| has_fault) {
+    let evidence = broken::evidence(agent, record);
+    record.timers.broken_since = broken::since(agent, record, evidence);
+    let fault = if is_shared(agent, record) && (available < needed || record.failures.candidate.instability.is_some()) {
+        Some(OtherFault::Shared)
+    } else if record.repeated_failures().is_some() {
+        None
+    } else if agent.safeguards.needs_proof {
+        let is_overdue =
+            agent.now >= progress.deadline(started_at, allowed) || record.timers.deadline_stopped.is_stopped();
+        if available < needed && evidence.is_none() { outside_fault(agent, is_overdue) } else { None }
+    } else {
+        let has_fault = available < needed || record.failures.candidate.instability.is_some();
+        (has_fault && is_disrupted(agent, rollout, record)).then_some(OtherFault::Disruption)
+    };
+    if let Some(fault) = fault {
         record.timers.deadline_stopped.stop(agent.now);
         let waiting = StepOutcome::Waiting(WaitReason::OtherFault(fault).into());
         return if available < needed { waiting } else { StepOutcome::Done };
@@ -73,20 +86,21 @@ pub(crate) fn check(
             .instability
             .iter_mut()
             .for_each(|instability| instability.since = later(instability.since));
+        record.timers.broken_since = record.timers.broken_since.map(later);
         match progress {
             PodProgress::Missing { since, .. } => *since = later(*since),
             _ if available < needed => *progress = PodProgress::Missing { available, since: later(requested_at) },
             PodProgress::Starting | PodProgress::Available => {}
         }
     }
-    let is_broken = pods::broken::deadline(agent, record).is_some_and(|due| agent.now >= due);
+    let is_broken = broken::deadline(agent, record).is_some_and(|due| agent.now >= due);
     let allowed = agent.safeguards.failure_deadline.filter(|_| is_broken).map_or(allowed, |it| it.min(allowed));
     if let Some(instability) = record.repeated_failures().filter(|it| is_broken || it.is_overdue(allowed, agent.now)) {
         let (failures, is_in_git) = (instability.to_string(), agent.is_in_git());
         return StepOutcome::Failed(CandidateFailure {
             reason: RollbackReason::PodUnhealthy,
             detail: format!("the candidate was still unstable after {}; {failures}", render_duration(allowed)),
-            evidence: evidence(record),
+            evidence: failure_evidence(agent, record),
             waiting: WaitReason::CalmOverdue { failures, deadline: allowed, is_in_git },
         });
     }
@@ -96,6 +110,7 @@ pub(crate) fn check(
     let due = progress.deadline(started_at, allowed);
     // Kubernetes also counts the time in which the deadline was stopped.
     let has_exceeded = deployment.is_some_and(|it| it.has_exceeded_deadline)
+        && (evidence.is_some() || !agent.safeguards.needs_proof)
         && due <= after(requested_at, allowed)
         && record.timers.unsuspended_at.is_none();
     if has_exceeded && *progress == PodProgress::Starting {
@@ -125,28 +140,46 @@ pub(crate) fn hold_if_unstable(agent: &AgentContext<'_>, record: &PodRecord, out
     }
 }
 
-/// Why missing or failing pods are not the fault of the candidate.
-fn other_fault(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &PodRecord) -> Option<OtherFault> {
-    let pods = || agent.pods_of(AgentSide::Candidate);
-    let fails_at_run_time = record.failures.candidate.instability.is_some() || pods().any(Pod::runs_unready);
-    if fails_at_run_time && record.failures.stable.is_stable_failing(agent) {
-        return Some(OtherFault::Shared);
+/// Whether the running pods of stable fail as those of the candidate do.
+fn is_shared(agent: &AgentContext<'_>, record: &PodRecord) -> bool {
+    let fails_at_run_time =
+        record.failures.candidate.instability.is_some() || agent.pods_of(AgentSide::Candidate).any(Pod::runs_unready);
+    fails_at_run_time && record.failures.stable.is_stable_failing(agent)
+}
+
+/// Why containers have not run. `None`: they are on their way.
+fn outside_fault(agent: &AgentContext<'_>, is_overdue: bool) -> Option<OtherFault> {
+    if let Some(why) = broken::refused_deployment(agent) {
+        let why = format!("the API server refuses the Deployment of the candidate: {why}");
+        return Some(OtherFault::Outside { why, is_error: true });
     }
+    if let Some(missing) = pods::missing::of_version(agent, AgentSide::Candidate) {
+        let condition = agent.world.agent.condition(&ConditionType::PodsReady.to_string());
+        let why = missing.message(condition.and_then(|before| before["message"].as_str()));
+        return Some(OtherFault::Outside { why, is_error: missing.is_error() });
+    }
+    let why = if agent.pods.is_some() { "their containers have not started" } else { "Serin may not read them" };
+    is_overdue.then(|| OtherFault::Outside { why: why.to_owned(), is_error: false })
+}
+
+/// Whether the cluster has taken pods away that the candidate has had.
+fn is_disrupted(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &PodRecord) -> bool {
+    let pods = || agent.pods_of(AgentSide::Candidate);
     // A step that adds pods may ask for more than any node has.
     let had_room =
         rollout.steps_done().is_some_and(|done| PodProgress::initial(agent.steps(), done) == PodProgress::Available);
-    let is_disrupted = pods().any(|pod| pod.state == PodState::Unreachable)
+    let has_lost_pods = pods().any(|pod| pod.state == PodState::Unreachable)
         || had_room && room::is_lacking(agent, record, AgentSide::Candidate);
-    let has_own_fault = record.repeated_failures().is_some() || pods().any(Pod::runs_unready);
-    (is_disrupted && !has_own_fault).then_some(OtherFault::Disruption)
+    has_lost_pods && !pods().any(Pod::runs_unready)
 }
 
 /// A request that crashes both versions hits few of stable's pods, but each pod of the candidate.
-fn evidence(record: &PodRecord) -> FailureEvidence {
+fn failure_evidence(agent: &AgentContext<'_>, record: &PodRecord) -> FailureEvidence {
     let versions = [&record.failures.candidate, &record.failures.stable];
     let is_shared = versions.iter().all(|pods| pods.instability.as_ref().is_some_and(|found| found.restarts > 0));
     let stable = if is_shared { StableResult::Failed } else { StableResult::Unknown };
-    FailureEvidence { stable, ..FailureEvidence::NONE }
+    let control_test = ControlTest { pods: Some(broken::failure(agent, record)), ..ControlTest::NONE };
+    FailureEvidence { stable, control_test, ..FailureEvidence::NONE }
 }
 
 /// The failure of a candidate that does not get its pods.
@@ -158,23 +191,21 @@ fn overdue(
     deadline: SignedDuration,
 ) -> CandidateFailure {
     let expected = counted(needed, "available pod");
-    let key = ObjectKey::new(Kind::DEPLOYMENT, &agent.key.namespace, candidate_deployment(&agent.key.name));
     let overdue = format!(
         "expected {expected} of the candidate, got {available}, without progress for {}",
         render_duration(deadline)
     );
-    let mut evidence = evidence(record);
-    let detail =
-        match (agent.world.server.refused_applies.get(&key), pods::missing::of_version(agent, AgentSide::Candidate)) {
-            (Some(refusal), _) => format!("the API server rejects the Deployment of the candidate: {}", refusal.why),
-            (None, Some(missing)) => {
-                let why = missing.message(None);
-                let cause = format!("{why} (no progress for {})", render_duration(deadline));
-                evidence.explanation = Some(Box::new(Explanation { cause, ..Explanation::default() }));
-                format!("{overdue}; {why}")
-            }
-            (None, None) => format!("{overdue}."),
-        };
+    let mut evidence = failure_evidence(agent, record);
+    let detail = match (broken::refused_deployment(agent), pods::missing::of_version(agent, AgentSide::Candidate)) {
+        (Some(why), _) => format!("the API server rejects the Deployment of the candidate: {why}"),
+        (None, Some(missing)) => {
+            let why = missing.message(None);
+            let cause = format!("{why} (no progress for {})", render_duration(deadline));
+            evidence.explanation = Some(Box::new(Explanation { cause, ..Explanation::default() }));
+            format!("{overdue}; {why}")
+        }
+        (None, None) => format!("{overdue}."),
+    };
     CandidateFailure {
         reason: RollbackReason::PodUnhealthy,
         detail,

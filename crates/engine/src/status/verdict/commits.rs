@@ -165,9 +165,7 @@ fn of_release(
         _ if change.state == ChangeState::Replaced => CommitProgress::Replaced,
         // It may have been live before that release.
         Some((release, outcome))
-            if release.unconfirmed.contains(commit)
-                && !outcome.went_live()
-                && outcome != ReleaseOutcome::InProgress =>
+            if release.unconfirmed.contains(commit) && !outcome.went_live() && !outcome.is_open() =>
         {
             CommitProgress::Unknown
         }
@@ -181,7 +179,7 @@ fn of_release(
         }
         Some((_, ReleaseOutcome::Withdrawn)) => CommitProgress::Failed { message: WITHDRAWN.to_owned() },
         Some((_, ReleaseOutcome::Replaced)) => CommitProgress::Replaced,
-        Some((_, ReleaseOutcome::InProgress)) => {
+        Some((_, ReleaseOutcome::InProgress | ReleaseOutcome::Held)) => {
             let is_partial = change.state == ChangeState::Deployed;
             let message = if is_partial {
                 "no verdict yet; a later release is partly applied"

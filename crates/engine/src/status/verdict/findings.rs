@@ -6,6 +6,7 @@ use super::{ReleaseFinding, VerdictCause};
 use crate::input::context::AgentContext;
 use crate::input::deployed::{DeployUpdate, ReleaseId, VersionOrigin};
 use crate::input::pod::PodState;
+use crate::rules::control::restart;
 use crate::rules::floating_tags::awaits_pull;
 use crate::rules::holds::wait_for_correction;
 use crate::rules::outcome::Transition;
@@ -86,6 +87,10 @@ pub(in crate::status) fn with_canaries(agent: &AgentContext<'_>, next: &Transiti
         found.push(ReleaseFinding::new(VerdictCause::Settling, JUST_CHANGED));
     }
     found.extend(unprocessed_change(agent, &next.state).map(|what| ReleaseFinding::new(VerdictCause::Starting, what)));
+    found.extend(next.state.hold().filter(|_| !is_queued(agent, &next.state)).map(ReleaseFinding::of_hold));
+    if let Some(restart) = restart::message(agent, &next.state).filter(|_| agent.candidate.is_none()) {
+        found.push(ReleaseFinding::new(VerdictCause::Testing, restart));
+    }
     found.extend(if agent.candidate.is_some() { of_candidate(agent, next) } else { of_stable(agent, next) });
     found
 }

@@ -17,6 +17,7 @@ pub mod released;
 use serde::{Deserialize, Serialize};
 
 use super::problem::StatusProblem;
+use crate::state::hold::{Hold, HoldKind};
 use serin_api::conditions::Reason;
 
 /// What has been found out about a release. An earlier cause overrules a later one.
@@ -63,6 +64,10 @@ pub enum VerdictCause {
     Reverted,
     /// The agent in `rollout.after` has rejected the same release.
     RejectedEarlierStage,
+    /// It is held until a person decides.
+    HeldForReview,
+    /// It is held until a fault outside of it ends.
+    HeldForFault,
     /// The rollout of another version has to end first.
     Queued,
     /// Its rollout is in progress, or waits to start.
@@ -130,6 +135,7 @@ impl VerdictCause {
             | Self::Settling
             | Self::PartlyApplied
             | Self::Starting
+            | Self::HeldForFault
             | Self::Queued
             | Self::OnTrial
             | Self::Promoting
@@ -154,6 +160,7 @@ impl VerdictCause {
             Self::NotTested
             | Self::FirstVersionNotTested
             | Self::CannotStart
+            | Self::HeldForReview
             | Self::Reverted
             | Self::RejectedEarlierStage => VerdictState::NeedsPerson,
             Self::ManifestRefused | Self::DeployFailed => VerdictState::NotApplied,
@@ -205,6 +212,14 @@ pub(super) struct ReleaseFinding {
 impl ReleaseFinding {
     pub(super) fn new(cause: VerdictCause, message: impl Into<String>) -> Self {
         Self { cause, message: message.into(), next: Vec::new() }
+    }
+
+    fn of_hold(hold: &Hold) -> Self {
+        let cause = match hold.kind {
+            HoldKind::Fault => VerdictCause::HeldForFault,
+            HoldKind::Review => VerdictCause::HeldForReview,
+        };
+        Self::new(cause, hold.to_string())
     }
 
     fn of(cause: VerdictCause, problem: StatusProblem) -> Self {
