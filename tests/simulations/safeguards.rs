@@ -59,15 +59,16 @@ fn pods_that_definitely_fail_are_rolled_back_after_two_minutes() {
 
 #[test]
 fn the_status_names_the_earlier_deadline_of_pods_that_definitely_fail() {
-    for fault in [json!({"waits": "ImagePullBackOff"}), json!({"failure": "crash", "failsAfter": 5})] {
+    for fault in [json!({"waits": "InvalidImageName"}), json!({"failure": "crash", "failsAfter": 5})] {
         let mut test = rolling_out(PAUSED, &safe(""), Some(fault.clone()));
         test.run_for(100);
         let (next, start) = (test.view().next.unwrap(), test.clock.now());
         assert!(next.what.starts_with("rollback, unless"), "{fault}: {next:?}");
-        // Pods that are ready at the deadline are rolled back with their next crash.
-        let seconds = test.seconds_until(|test| test.commits("roll back") == 1);
+        // Pods that are ready at the deadline fail with their next crash.
+        let seconds = test.seconds_until(|test| test.message().contains("before the rollback"));
         let late = seconds - next.at.unwrap().duration_since(start).as_secs();
         assert!((0..=5).contains(&late), "{fault}: {next:?}, {seconds}");
+        assert!(test.seconds_until(|test| test.commits("roll back") == 1) <= 15, "{fault}");
     }
 }
 

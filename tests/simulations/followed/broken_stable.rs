@@ -147,7 +147,8 @@ fn a_freeze_holds_the_failed_candidate() {
 #[test]
 fn a_client_error_of_stable_keeps_no_candidate() {
     let mut test = with_refusals(0);
-    test.run_looking(60, |test| assert_eq!(test.serving(), [2, 0]));
+    // Stable shares the failure, so the tests run three times.
+    test.run_looking(120, |test| assert_eq!(test.serving(), [2, 0]));
     assert_eq!(test.pods_of("agent-canary"), "none");
 }
 
@@ -157,7 +158,8 @@ fn without_confirm_the_failed_case_is_asked_again_before_the_rollback() {
     test.assert_status(Degraded, "stable keeps failing case \"order\"");
     assert_eq!((test.serving(), test.pods_of("agent-canary").as_str()), ([2, 0], "1 bot:1.0.0 kind"));
     answer_orders(&test, "hello", "go away");
-    test.run_for(70);
+    // Stable has shared the first failure, so the tests run again.
+    test.run_for(100);
     assert_eq!(test.pods_of("agent-canary"), "none", "{}", test.message());
 }
 

@@ -149,6 +149,7 @@ fn the_fixture_for_later_releases_has_the_records_about_images_stable_and_other_
         .chain(super::current_problem::with_each_record())
         .chain(super::release_check::with_each_record())
         .chain(super::stuck::with_each_record())
+        .chain(super::held::with_each_record())
         .chain([super::explanations::with_passed_measurement(), super::promotions::with_queued_release(false).0]);
     for test in of_tools.into_iter().chain(super::pins::with_each_record()).chain([confirmed]).chain(of_failures) {
         let live = test.live(Kind::AGENT_ROLLOUT, "agent").unwrap();

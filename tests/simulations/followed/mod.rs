@@ -18,9 +18,11 @@ mod failure_modes;
 mod fault_search;
 mod first_version;
 mod floating_tags;
+mod held;
 mod in_place;
 mod istio;
 mod neighbours;
+mod outside;
 mod pins;
 mod promotions;
 mod release_check;
@@ -96,14 +98,16 @@ fn joined(mut test: AgentTest, runtime: &str, rollout: &str) -> AgentTest {
 
 impl AgentTest {
     /// Renders the values in git, and applies them. Chart 8 has a rude prompt. The values `port`
-    /// and `tier` are optional, and change both the pods and the Service. `helper` adds a sidecar.
+    /// and `tier` are optional, and change both the pods and the Service. `helper` adds a sidecar,
+    /// and `secret` a key from the Secret `keys`.
     fn deploy(&self) {
         let values: Value = serde_saphyr::from_str(&self.in_git(VALUES)).unwrap();
         let text = if values["chart"] == 8 { "rude" } else { values["prompt"].as_str().unwrap() };
         let all = deployment(&format!("bot:{}", values["tag"].as_str().unwrap()))
             .replace("replicas: 4", &format!("replicas: {}", values["replicas"]));
         let helper = values["helper"].as_str().map(|image| format!("        - {{name: helper, image: {image}}}\n"));
-        let all = all + &helper.unwrap_or_default();
+        let secret = "          env: [{name: KEY, valueFrom: {secretKeyRef: {name: keys, key: key}}}]\n";
+        let all = all + if values["secret"] == true { secret } else { "" } + &helper.unwrap_or_default();
         let mut all = format!("{all}---\n{SERVICE}{}", prompt(text));
         if let Some(port) = values["port"].as_u64() {
             all = all.replace("8000", &port.to_string()).replace("targetPort: http", &format!("targetPort: {port}"));

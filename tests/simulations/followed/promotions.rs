@@ -104,6 +104,9 @@ fn a_stuck_promotion_is_listed_as_replaced_because_stable_keeps_its_version() {
 fn a_gated_candidate_beside_the_pods_of_a_stuck_promotion_has_no_weight() {
     let mut test = without_stable_pods(STEPS);
     test.release("brief", "rude", 200);
+    // Stable cannot start a control, so a person decides.
+    test.steer("reject", "/status/active/id");
+    test.run_for(20);
     let revert = test.last_commit();
     let step = revert.lines().find(|line| line.contains("setWeight 0"));
     assert!(step.is_some_and(|step| step.contains(" 0% delivered")), "{revert}");

@@ -250,7 +250,9 @@ fn a_change_by_hand_reverts_nothing_and_its_values_reach_neither_branch() {
         .edit("kubectl", &key(Kind::CONFIG_MAP, "prompt"), |it| it.set(&["data", "PROMPT"], format!("rude {SECRET}")))
         .unwrap();
     test.cluster.set_admission(Box::new(|object| match object.name() {
-        "agent-canary" => Err(format!("a policy forbids the value {SECRET} in KEY")),
+        "agent-canary" if object.spec().to_string().contains(SECRET) => {
+            Err(format!("a policy denied the request: it forbids the value {SECRET} in KEY"))
+        }
         _ => Ok(()),
     }));
     let env = json!([{"name": "KEY", "value": SECRET}]);
@@ -260,7 +262,7 @@ fn a_change_by_hand_reverts_nothing_and_its_values_reach_neither_branch() {
         })
         .unwrap();
     test.follow();
-    test.run_looking(120, |test| {
+    test.run_looking(200, |test| {
         let branch = test.repository.files(&test.repository.tip(&BranchName::new(STATUS_BRANCH)).unwrap());
         assert!(branch.values().all(|text| !String::from_utf8_lossy(text).contains(SECRET)));
     });

@@ -95,6 +95,14 @@ fn the_pods_of_a_stuck_promotion_outlast_a_bad_release_which_no_user_reaches() {
         let before = (ready(&test), served_by_canary(&test));
         test.release("brief", "rude", 0);
         test.run_looking(900, |test| assert_eq!((ready(test), served_by_canary(test)), before, "{}", test.message()));
+        // Stable cannot start a control, so a person decides.
+        assert!(
+            test.in_git(VALUES).contains("rude") && test.message().contains("held for review"),
+            "{}",
+            test.message()
+        );
+        test.steer("reject", "/status/active/id");
+        test.run_looking(20, |test| assert_eq!((ready(test), served_by_canary(test)), before, "{}", test.message()));
         assert!(test.in_git(VALUES).contains("brief"), "{}", test.message());
         test.deploy();
         test.restart();

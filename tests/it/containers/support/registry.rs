@@ -10,7 +10,7 @@ const POD: &str = "registry";
 /// It listens on the node's loopback interface, where containerd pulls without TLS.
 pub(crate) struct Registry {
     home: Namespace,
-    address: String,
+    port: u16,
 }
 
 impl Registry {
@@ -18,22 +18,31 @@ impl Registry {
         let home = Namespace::create(POD).await;
         let labels = json!({"pod-security.kubernetes.io/enforce": "privileged"});
         home.edit("namespaces", &home.namespace, &json!({"metadata": {"labels": labels}})).await;
-        let port = process::free_port();
-        let address = format!("127.0.0.1:{port}");
-        let socket = json!({"host": "127.0.0.1", "port": port});
+        let registry = Self { home, port: process::free_port() };
+        registry.resume().await;
+        registry
+    }
+
+    /// The registry loses its images.
+    pub(crate) fn stop(&self) {
+        self.home.kubectl(&["delete", "pod", POD, "--grace-period=1"]);
+    }
+
+    pub(crate) async fn resume(&self) {
+        let address = format!("127.0.0.1:{}", self.port);
+        let socket = json!({"host": "127.0.0.1", "port": self.port});
         let mut spec = pod_spec(json!({
             "command": ["docker-registry", "serve", "/app/registry.yaml"],
             "env": [{"name": "REGISTRY_HTTP_ADDR", "value": address}],
             "startupProbe": {"tcpSocket": socket, "periodSeconds": 1, "failureThreshold": 240},
         }));
         spec["hostNetwork"] = true.into();
-        home.start_pod(POD, spec).await;
-        Self { home, address }
+        self.home.start_pod(POD, spec).await;
     }
 
     /// The name of the images, without a tag.
     pub(crate) fn repository(&self) -> String {
-        format!("{}/assistant", self.address)
+        format!("127.0.0.1:{}/assistant", self.port)
     }
 
     /// Pushes an image whose agent asks for the model `build`.

@@ -18,6 +18,7 @@ mod busy_team;
 mod keys;
 mod lifecycle;
 mod migrations;
+mod outside;
 mod releases;
 mod services;
 mod stuck;

@@ -51,10 +51,14 @@ async fn a_fix_replaces_a_stuck_promotion_without_a_person() {
 /// Stable has no pod, so the tests compare the release with the pod of the promotion.
 #[tokio::test]
 #[ignore = "needs a node"]
-async fn a_bad_release_is_rejected_during_a_stuck_promotion() {
+async fn a_bad_release_is_held_during_a_stuck_promotion() {
     let twins = with_stuck_promotion("twin-stuck-bad").await;
     let releases = async {
         twins.release(&[("prompt", "Say five days."), ("storage", "0")]);
+        // Stable cannot start a control.
+        let is_held = || async { twins.serin(&["status", AGENT]).stdout.contains("held for review") };
+        twins.site.until("the release is held", is_held).await;
+        assert_eq!(twins.serin(&["abort", AGENT, "--yes"]).code, 0);
         twins.site.until("the release is reverted", || async { !twins.values().contains("five") }).await;
         assert!(!twins.serin(&["status", AGENT]).stdout.contains("100% candidate"));
         twins.release(&FIX);

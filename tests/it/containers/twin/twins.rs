@@ -165,10 +165,14 @@ impl Twins {
         self.both(|app| app.deploy(&key));
     }
 
-    /// Pushes new values, and runs the pipeline.
-    pub(super) fn release(&self, values: &[(&str, &str)]) {
+    pub(super) fn push(&self, values: &[(&str, &str)]) {
         self.site.clone.pull();
         push_values(&self.site, values);
+    }
+
+    /// Pushes new values, and runs the pipeline.
+    pub(super) fn release(&self, values: &[(&str, &str)]) {
+        self.push(values);
         self.deploy();
     }
 

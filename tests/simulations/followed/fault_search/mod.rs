@@ -8,6 +8,7 @@ mod trial;
 mod histories;
 mod liveness;
 mod outages;
+mod outside;
 mod reverts;
 mod verdicts;
 

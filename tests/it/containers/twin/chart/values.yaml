@@ -13,6 +13,8 @@ instance: ""
 account: ""
 # A request that a quota can limit.
 storage: "0"
+# A resource of the node that only this namespace uses.
+slots: 0
 # The app rereads this for each request.
 tool: ""
 # The pipeline sets these two.

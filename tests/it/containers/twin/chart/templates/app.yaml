@@ -104,5 +104,9 @@ spec:
           # The kernel answers this probe, so a busy node cannot make the pod unready.
           readinessProbe: { tcpSocket: { port: http }, periodSeconds: 1, timeoutSeconds: 5 }
           lifecycle: { preStop: { sleep: { seconds: 5 } } }
-          resources: { requests: { cpu: 20m, ephemeral-storage: {{ .Values.storage | quote }} } }
+          resources:
+            requests: { cpu: 20m, ephemeral-storage: {{ .Values.storage | quote }} }
+            {{- with .Values.slots }}
+            limits: { example.com/{{ $.Release.Namespace }}: {{ . }} }
+            {{- end }}
           securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }
