@@ -36,8 +36,9 @@
 //! 5. Over several passes, the candidate starts (`engine/rules/start.rs`) behind a closed
 //!    readiness gate (`engine/rules/isolation`). Its test runs beside the passes, and the result
 //!    wakes the agent (`controller/reconcile/agent/measurements.rs`). The step fails
-//!    (`engine/rules/steps`), and stable works (`engine/rules/before_rollback.rs`). So
-//!    `engine/rules/rejection.rs` records the rejection, and the plan removes the candidate.
+//!    (`engine/rules/steps`), and stable works (`engine/rules/before_rollback.rs`). The plan
+//!    replaces the candidate with a new pod of stable, which passes (`engine/rules/control`). So
+//!    `engine/rules/rejection.rs` records the rejection.
 //! 6. In the next pass, `engine/rules/decision.rs` returns `Outcome::Reverted`, and `carry_out`
 //!    puts that decision into the outbox of the source.
 //! 7. `Task::Publish` takes it from there, through `commit.rs` to `followed.rs` in
@@ -76,6 +77,8 @@
 //! | gate | the readiness gate that keeps a candidate pod out of all Services. The analyses that `serin init` writes are the *quality gate* |
 //! | stable, candidate | the two versions of an agent: the one in the live `spec`, and the one on trial, from `spec.rollout.candidate` or from an edit in git |
 //! | release | one deployed version, with its commits, its outcome and the profile of its responses |
+//! | held | a release without traffic that is neither promoted nor rejected, until a fault ends or a person decides (`engine/rules/held.rs`) |
+//! | control | one new pod of stable without traffic, which has to pass before a rejection, and before a restart with a changed Secret (`engine/rules/control`) |
 //! | takeover | the candidate replaces a stable version that cannot serve, and skips the timed pauses (`engine/input/serving.rs`) |
 //! | step, phase | a step is an entry of `spec.rollout.steps`; a phase says where a rollout stands, such as `Promoting` |
 //! | kept | a failed candidate that is not rolled back, because stable is broken. It *stands in* if it serves |

@@ -114,6 +114,7 @@ async fn examine(
     let pricing = async { Pricing::read(&*get(Pricing::provider_of(live)?).await?) }.await;
     let request = ConversationRequest {
         suspect: None,
+        control_cases: None,
         service_hosts: service_hosts(live),
         tested_workload: tested_workload(live),
         prices: [pricing.clone(), pricing],
