@@ -141,8 +141,11 @@ impl AgentStatus {
             }
         }
         // A second rollback goes further back, and not to the version that the first has left.
-        let first_run = state.live_releases().find(|release| release.has_version_of(live))?;
-        self.release_before(first_run)
+        let first_run_of = |release: &Release| state.live_releases().find(|run| run.has_version_of(release));
+        let before = self.release_before(live)?;
+        let first_run = first_run_of(live)?;
+        let has_moved_forward = first_run.number > first_run_of(before)?.number;
+        if has_moved_forward { Some(before) } else { self.release_before(first_run) }
     }
 
     /// The release that stable ran when a `release` came.

@@ -216,3 +216,16 @@ fn if_a_return_fails_its_check_a_rollback_leaves_it() {
     app.assert(AgentHealth::Degraded, "False", "run `serin rollback prod/agent`");
     assert_eq!(wording::view(&app.test).status.previous_release().unwrap().number, 3);
 }
+
+#[test]
+fn after_a_roll_forward_the_previous_release_is_the_one_just_before() {
+    let [mut app, _] = with_argo_cd();
+    let mut previous = Vec::new();
+    for [old, new] in ["1.0", "2.0", "3.0", "4.0", "3.0", "2.0", "4.0"].array_windows() {
+        app.commit_tag(old, new);
+        app.sync(400);
+        previous.push(wording::view(&app.test).status.previous_release().unwrap().number);
+    }
+    // Releases 5 and 6 go back, so the next rollback goes further back. Release 7 goes forward.
+    assert_eq!(previous, [1, 2, 3, 2, 1, 6]);
+}
