@@ -7,12 +7,12 @@ use crate::cli::commit::{
 };
 use crate::cli::common::clone::{CloneDepth, FileContents, UserClone, literal, not_ready};
 use crate::cli::common::connect::repository_failure;
-use crate::cli::common::paint::Paint;
 use crate::cli::common::recorded_sources::{Reach, with_recorded_settings};
 use crate::cli::common::runtime::single_thread_runtime;
 use crate::cli::common::selection::Selection;
+use crate::cli::common::user_git::read_git;
 use crate::cli::exit::{ExitStatus, Failure, not_found, usage};
-use crate::cli::output::{print_note, print_result};
+use crate::cli::output::print_note;
 use crate::cli::wait::git_log::GitLog as _;
 use serin_api::workload::{followed_deployment, revert_paths};
 use serin_base::ids::{CommitSha, TreePath};
@@ -261,7 +261,6 @@ async fn changed_outside(
 
 fn print_diff(clone: &UserClone, tip: &CommitSha, commit: &CommitSha, paths: &[TreePath]) -> Result<(), Failure> {
     let mut diff = clone.git(&["diff-tree", "-r", "--patch", tip.as_str(), commit.as_str(), "--"]);
-    let diff = diff.args(paths.iter().map(literal)).output().map_err(Failure::internal)?.stdout;
-    let paint = Paint::for_stdout();
-    print_result(&String::from_iter(String::from_utf8_lossy(&diff).lines().map(|line| paint.diff_line(line) + "\n")))
+    let diff = read_git(diff.args(paths.iter().map(literal))).map_err(not_ready)?;
+    commit::print_patch(&diff)
 }

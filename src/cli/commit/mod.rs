@@ -464,6 +464,10 @@ pub(crate) fn print_diff(path: &TreePath, before: &[u8], after: &[u8]) -> Result
         .unified_diff()
         .header(&format!("a/{path}"), &format!("b/{path}"))
         .to_string();
+    print_patch(&diff)
+}
+
+pub(crate) fn print_patch(diff: &str) -> Result<(), Failure> {
     let paint = Paint::for_stdout();
     print_result(&diff.lines().map(|line| paint.diff_line(line) + "\n").collect::<String>())
 }

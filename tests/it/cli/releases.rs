@@ -171,3 +171,14 @@ fn a_refused_rollback_changes_nothing() {
     assert_eq!(clone.head(), tip);
     assert_app_is_as_in(&clone, "Use the next image");
 }
+
+#[test]
+fn a_rollback_commits_nothing_if_git_cannot_show_its_diff() {
+    let clone = with_releases();
+    let tip = clone.git(&["rev-parse", "origin/main"]);
+    clone.write(".git/info/attributes", "*.yaml diff=broken\n");
+    clone.git(&["config", "diff.broken.xfuncname", "("]);
+    let output = rollback(&clone, &["--yes"]);
+    assert!(output.code != 0 && output.stderr.contains("git diff-tree failed"), "{}", output.stderr);
+    assert_eq!(clone.git(&["rev-parse", "origin/main"]), tip);
+}
