@@ -318,9 +318,9 @@ fn a_commit_to_a_tiltfile_is_no_suspect() {
     let (renderer, mut test) = app(Deployer::Pipeline);
     test.add_file("app/Tiltfile", "k8s_yaml('a')\n");
     test.add_file("Makefile", "all:\n");
-    test.set("chart: 7", "chart: 8");
+    let commit = test.set("chart: 7", "chart: 8");
     renderer.release(&mut test, 60);
-    assert_eq!(test.in_git(VALUES), FIRST, "{}", test.message());
+    test.assert_proposes_revert_of(&commit);
 }
 
 impl AgentTest {
@@ -332,7 +332,8 @@ impl AgentTest {
 /// A revert waits for a person, and then the reason for that ends.
 fn commits_after_restart(left_by: Option<Value>) -> usize {
     let mut test = guarded("replicas: 2", STEPS);
-    let commit = test.release("chart: 7", "chart: 8", 60);
+    let commit = test.release_bad_checksum();
+    test.run_for(60);
     test.assert_status(Degraded, "these suspects");
     if let Some(version) = left_by {
         test.rewrite_status(Kind::AGENT_ROLLOUT, |status| {
@@ -352,7 +353,9 @@ fn commits_after_restart(left_by: Option<Value>) -> usize {
     test.run_for(120);
     if test.commits("roll back") == 0 {
         test.assert_status(Degraded, &format!("run `git revert {}`", commit.short()));
-        test.release("chart: 8", "chart: 7", 60);
+        test.set("host: store", "host: shop");
+        test.set_checksum(Value::Null);
+        test.run_for(60);
         test.assert_status(Healthy, "");
     }
     test.commits("roll back")

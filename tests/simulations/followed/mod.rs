@@ -36,6 +36,7 @@ mod reverts;
 mod stuck;
 mod takeover;
 mod tools;
+mod untraced_values;
 mod waits;
 mod wording;
 mod current_problem;

@@ -142,7 +142,7 @@ fn a_chart_version_is_only_a_suspect_until_the_pipeline_names_its_commit() {
     test.assert_status(AgentHealth::Degraded, &format!("these suspects: {}", commit.short()));
     test.set("host: shop", "host: store");
     test.patch(Kind::DEPLOYMENT, &json!({"metadata": {"annotations": {REVISION_ANNOTATION: commit}}}));
-    assert_eq!(test.in_git(VALUES), FIRST.replace("shop", "store"), "{}", test.message());
+    test.assert_proposes_revert_of(&commit);
 }
 
 #[test]
@@ -193,8 +193,17 @@ fn nothing_is_reverted_if_a_file_outside_of_the_paths_has_the_failed_value() {
 }
 
 #[test]
+fn nothing_is_reverted_if_no_file_has_the_failed_value() {
+    let test = with_cause_outside(None);
+    test.assert_proposes_revert_of(&test.repository.tip(&test.branch).unwrap());
+}
+
+#[test]
 fn a_deployed_revert_that_has_no_effect_is_reported() {
-    let mut test = with_cause_outside(None);
+    let mut test = guarded("replicas: 2", STEPS);
+    let commit = test.release_bad_checksum();
+    test.patch(Kind::DEPLOYMENT, &json!({"metadata": {"annotations": {REVISION_ANNOTATION: commit}}}));
+    test.run_for(60);
     let revert = test.repository.tip(&test.branch).unwrap();
     test.patch(Kind::DEPLOYMENT, &json!({"metadata": {"annotations": {REVISION_ANNOTATION: revert}}}));
     test.assert_status(AgentHealth::Degraded, "has applied the revert, but");
@@ -234,12 +243,12 @@ fn the_status_of_flux_or_argo_cd_tells_which_commit_has_changed_a_remote_chart()
         let mut test = guarded("replicas: 2", STEPS);
         test.set("host: shop", "host: store");
         sync(&mut test);
-        test.set("chart: 7", "chart: 8");
+        let commit = test.set("chart: 7", "chart: 8");
         sync(&mut test);
         test.set("host: store", "host: mall");
         sync(&mut test);
         test.run_for(60);
-        assert_eq!(test.in_git(VALUES), FIRST.replace("shop", "mall"), "{marks}: {}", test.message());
+        test.assert_proposes_revert_of(&commit);
     }
 }
 

@@ -93,13 +93,7 @@ fn each_kind_of_revision_leads_to_its_commit() {
             test.deploy();
             test.run_for(60);
         }
-        assert_eq!(
-            test.in_git(VALUES),
-            FIRST.replace("shop", "store"),
-            "{}: {}",
-            status(&"a".repeat(40)),
-            test.message()
-        );
+        test.assert_proposes_revert_of(&test.repository.tip(&test.branch).unwrap());
     }
 }
 
@@ -112,7 +106,7 @@ fn the_origin_of_an_artifact_can_arrive_after_its_health_check_has_failed() {
     let metadata = json!({"revision": artifact(&"a".repeat(40)), "originRevision": commit});
     test.tool_reports(KUSTOMIZATION, &json!({"status": {"history": [{"metadata": metadata}]}}));
     test.run_for(30);
-    assert_eq!(test.in_git(VALUES), FIRST, "{}", test.message());
+    test.assert_proposes_revert_of(&commit);
 }
 
 /// Git has had the failed prompt since before the agent, but another repository overrode it.

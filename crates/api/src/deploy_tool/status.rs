@@ -128,9 +128,14 @@ impl ToolStatus<'_> {
         self.is_helm_release() || !attempted.is_empty() && !attempted.iter().any(ToolRevision::identifies_content)
     }
 
-    /// Whether it takes its chart from a range of versions, so that it upgrades without a commit.
-    pub fn has_version_range(self) -> bool {
+    /// Whether its own spec does not fix the version of its chart, so that it may upgrade without a
+    /// commit.
+    pub fn has_floating_chart(self) -> bool {
         let spec = self.0.spec();
+        // Another object selects the chart, such as an OCIRepository. Only those have a digest.
+        if spec["chartRef"].is_object() || self.0.text("/status/lastAttemptedRevisionDigest").is_some() {
+            return true;
+        }
         let sources = self.list("/spec/sources").iter().chain([&spec["source"], &spec["chart"]["spec"]]);
         let mut charts =
             sources.filter(|source| source["chart"].is_string() && source["sourceRef"]["kind"] != "GitRepository");

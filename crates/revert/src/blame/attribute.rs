@@ -211,8 +211,8 @@ impl EditRules<'_> {
         !self.is_risky(edit) && (self.shows_in_pods(edit) || self.is_of_own_object(edit))
     }
 
-    /// Whether the only edit of a commit needs no attribution. The cause can still be a `--set` of
-    /// the same release, so its revert must be harmless.
+    /// Whether the only edit of a commit needs no attribution. A checksum can still have changed
+    /// with a `--set` of the same release, so its revert must be harmless.
     fn can_stand_alone(&self, edit: &CommitEdit) -> bool {
         let names_state = edit.place.keys.iter().map(|key| key.to_lowercase()).any(|key| {
             names_data_store(&key) || STATE_WORDS.iter().any(|word| key.starts_with(word) || key.ends_with(word))

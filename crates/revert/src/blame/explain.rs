@@ -1,8 +1,12 @@
 //! Decides whether the blamed commits explain the failed version completely.
 //!
-//! A *rival* is anything else that the tool has deployed since the version that the revert leads
-//! to, and that can explain a difference. With a rival, a person decides. Without one, the
-//! differences that Serin cannot trace, such as checksums, count as explained.
+//! A person decides in two cases:
+//!
+//! * A literal value differs, and no blamed commit contains it. It can come from `--set`, a manual
+//!   edit or a chart, and Serin cannot tell which.
+//! * There is a *rival*: anything else that the tool has deployed since the version that the revert
+//!   leads to, and that can explain a difference. Without one, derived values such as checksums
+//!   count as explained.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +14,8 @@ use super::attribute::{FailedApp, is_description};
 use super::edits::{CommitEdit, DocumentName, edits_in};
 use super::identify::{GuiltyCommits, PathHistory};
 use super::inputs::{AppInputs, FileRole};
-use super::words::UntracedChange;
+use super::live_value::UntracedChange;
+use serin_api::deploy_tool::ToolRevision;
 use serin_base::ids::{CommitSha, TreePath};
 use serin_base::object::{Kind, ObjectKey};
 use serin_base::text::some_of;
@@ -31,6 +36,8 @@ const CREDENTIAL_WORDS: [&str; 5] = ["key", "password", "secret", "secrets", "to
 pub struct BlamedCause {
     pub guilty: GuiltyCommits,
     pub rivals: Rivals,
+    /// The fields with a changed literal value that they do not contain.
+    unexplained: Vec<String>,
     /// Whether each difference shows in their edits.
     pub is_traced: bool,
 }
@@ -149,7 +156,8 @@ impl<'a> RivalRules<'a> {
         let rivals = self.rivals(&own, history, outside);
         match finding {
             Ok(guilty) if !guilty.is_inferred || rivals.is_empty() => {
-                Ok(BlamedCause { guilty, rivals, is_traced: self.is_traced() })
+                let unexplained = self.untraced.literal_fields();
+                Ok(BlamedCause { guilty, rivals, unexplained, is_traced: self.is_traced() })
             }
             Ok(_) | Err(_) => Err(rivals.with_suspects(own)),
         }
@@ -169,9 +177,16 @@ impl<'a> RivalRules<'a> {
             commits,
             files: outside.edits.iter().map(|edit| edit.place.file.clone()).collect(),
             shown: shown.map(|edit| edit.place.file.clone()),
-            foreign: if self.is_traced() { Vec::new() } else { history.foreign.clone() },
+            foreign: history.foreign.iter().filter(|revision| self.is_rival_revision(revision)).cloned().collect(),
             is_unread: outside.is_unread && !self.is_traced(),
         }
+    }
+
+    /// The version of a chart is no rival of the commit that has selected it.
+    fn is_rival_revision(&self, revision: &str) -> bool {
+        let revision = ToolRevision::new(revision);
+        let mut values = self.blamed.iter().filter_map(|edit| edit.new.as_str());
+        !self.is_traced() && !values.any(|version| revision.is_version(version))
     }
 
     fn commits_with_rival(&self, history: &PathHistory, counts: impl Fn(&CommitEdit) -> bool) -> Vec<CommitSha> {
@@ -184,9 +199,24 @@ impl<'a> RivalRules<'a> {
 }
 
 impl BlamedCause {
+    /// Why a person has to decide about the revert of these `commits`, which may be only some of
+    /// the guilty ones.
+    pub fn doubt(&self, commits: &[CommitSha]) -> Option<String> {
+        let mut doubts = Vec::from_iter(self.rivals.doubt(commits));
+        if !self.unexplained.is_empty() {
+            doubts.push(format!(
+                "Serin has not found the change of {} in {}, so it may come from `--set`, a manual edit or a chart",
+                some_of(&self.unexplained),
+                names(&self.guilty.commits)
+            ));
+        }
+        (!doubts.is_empty()).then(|| doubts.join("; "))
+    }
+
     /// Whether the revert is known to restore the good version's image and ConfigMaps.
     pub fn restores_version(&self, app: &FailedApp) -> bool {
-        self.rivals.is_empty() && (self.guilty.is_inferred || app.change.has_subject_from(&self.guilty.evidence))
+        let has_subject = app.change.has_subject_from(&self.guilty.evidence);
+        self.rivals.is_empty() && self.unexplained.is_empty() && has_subject
     }
 }
 
@@ -195,8 +225,7 @@ impl Rivals {
         self.commits.is_empty() && self.files.is_empty() && self.foreign.is_empty() && !self.is_unread
     }
 
-    /// Why a person has to decide about the revert of the `blamed` commits.
-    pub fn doubt(&self, blamed: &[CommitSha]) -> Option<String> {
+    fn doubt(&self, blamed: &[CommitSha]) -> Option<String> {
         let mut causes = Vec::new();
         match (self.commits.is_empty(), self.files.is_empty()) {
             (true, true) => {}

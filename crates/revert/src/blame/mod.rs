@@ -11,6 +11,8 @@
 //! | `files` | the files that are generated, or not deployed |
 //! | `inputs` | whether the app reads a file |
 //! | `words` | whether an edit shows in the pods |
+//! | `live_value` | whether the edits contain a changed value of the pods |
+//! | `derived` | the values that a tool or Kubernetes computes |
 //! | `identify` | the rules that find the guilty commits |
 //! | `explain` | the rule that leaves a revert to a person if anything else can be the cause |
 //! | `attribute` | the rules that attribute an edit to a workload, and decide whether a person must review it |
@@ -21,6 +23,7 @@
 
 mod attribute;
 mod commits;
+mod derived;
 mod edits;
 mod explain;
 mod files;
@@ -28,6 +31,7 @@ mod identify;
 mod input_search;
 mod inputs;
 mod later;
+mod live_value;
 mod merges;
 mod names;
 mod overrides;

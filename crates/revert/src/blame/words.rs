@@ -9,13 +9,15 @@ use std::sync::{Arc, LazyLock};
 use regex::Regex;
 use serde_json::{Map, Value, json};
 
+use super::derived::{checksum_name, is_config_checksum, is_config_map_name, is_derived, is_implied, is_stamp};
 use super::edits::{CommitEdit, FileChange, edits_between, edits_of_value, is_template};
-use serin_api::names::REVISION_ANNOTATION;
-use serin_api::version::content::{checksum_at, without_hash};
+use super::live_value::{LiveValue, UntracedChange};
+use serin_api::version::content::without_hash;
 use serin_api::version::{Version, WORKLOAD_IMAGE, WORKLOAD_TEMPLATE};
 use serin_base::ids::TreePath;
 use serin_base::object::Object;
 use serin_base::object::fields::changed_leaves;
+use serin_base::text::inert;
 
 static COMMENT: LazyLock<Regex> =
     LazyLock::new(|| Regex::new(r"(?m)(^|\s)#.*$|(?s)\{\{-? ?/\*.*?\*/ ?-?\}\}").expect("a valid pattern"));
@@ -23,13 +25,13 @@ static HOST: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"://([a-z0-9-]+)").e
 static ACTION: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"(?s)\{\{.*?\}\}").expect("a valid pattern"));
 
 #[derive(Clone, Default)]
-struct WordChange {
-    lost: BTreeSet<String>,
-    gained: BTreeSet<String>,
+pub(super) struct WordChange {
+    pub(super) lost: BTreeSet<String>,
+    pub(super) gained: BTreeSet<String>,
 }
 
 impl WordChange {
-    fn between(old: &str, new: &str) -> Self {
+    pub(super) fn between(old: &str, new: &str) -> Self {
         let mut counts = BTreeMap::<String, i64>::new();
         for (text, sign) in [(old, -1), (new, 1)] {
             for word in words(text) {
@@ -50,23 +52,23 @@ impl WordChange {
     }
 
     /// The words of an edit, in the parts of its values that `rendered` keeps.
-    fn of_edit(edit: &CommitEdit, rendered: impl Fn(&str) -> String) -> Self {
+    pub(super) fn of_edit(edit: &CommitEdit, rendered: impl Fn(&str) -> String) -> Self {
         let leaves = changed_leaves(&edit.old, &edit.new);
         let text = |side: usize| Vec::from_iter(leaves.values().map(|texts| rendered(&texts[side]))).join("\n");
         Self::between(&text(0), &text(1))
     }
 
-    fn and(mut self, other: Self) -> Self {
+    pub(super) fn and(mut self, other: Self) -> Self {
         self.lost.extend(other.lost);
         self.gained.extend(other.gained);
         self
     }
 
-    fn all(&self) -> impl Iterator<Item = &String> {
+    pub(super) fn all(&self) -> impl Iterator<Item = &String> {
         self.lost.iter().chain(&self.gained)
     }
 
-    fn shared_with(&self, other: &Self) -> usize {
+    pub(super) fn shared_with(&self, other: &Self) -> usize {
         let shared = self.lost.intersection(&other.lost).chain(self.gained.intersection(&other.gained));
         shared.filter(|word| !word.is_empty()).count()
     }
@@ -79,7 +81,7 @@ impl WordChange {
 }
 
 /// A version number is one word, without its `v`.
-fn words(text: &str) -> Vec<String> {
+pub(super) fn words(text: &str) -> Vec<String> {
     let text = text.replace("\\n", " ");
     let all = text.split(|letter: char| !letter.is_alphanumeric() && letter != '.').map(|word| word.trim_matches('.'));
     let is_number = |rest: &&str| rest.starts_with(|letter: char| letter.is_ascii_digit());
@@ -92,79 +94,13 @@ pub(super) fn is_common(word: &str) -> bool {
 }
 
 /// The same for `maxTokens`, `MAX_TOKENS` and `--max-tokens`.
-fn letters(text: &str) -> String {
+pub(super) fn letters(text: &str) -> String {
     text.to_lowercase().replace(|letter: char| !letter.is_alphanumeric(), "")
 }
 
 pub(super) fn without_comments(text: &str) -> String {
     let text = COMMENT.replace_all(text, "");
     Vec::from_iter(text.lines().map(str::trim_end).filter(|line| !line.is_empty())).join("\n")
-}
-
-/// One value that differs between two versions.
-struct LiveValue {
-    words: WordChange,
-    /// The [`letters`] of its path and of both texts.
-    letters: String,
-    /// Whether it changes with the content of a ConfigMap, as a checksum does.
-    is_derived: bool,
-    /// Whether it differs only because another value or the commit does.
-    is_consequence: bool,
-    /// Whether it is the image or in a ConfigMap, so that the subject of a revert names it.
-    is_in_subject: bool,
-    /// If it is a YAML or JSON file in a ConfigMap, the edits within that file.
-    edits: Vec<CommitEdit>,
-}
-
-impl LiveValue {
-    /// Whether these `edits` account for each word that it has gained or lost.
-    fn is_traced_to(&self, edits: &[&CommitEdit]) -> bool {
-        if self.has_only(edits) {
-            return true;
-        }
-        let mut known = WordChange::default();
-        let mut replaces_default = false;
-        for edit in edits {
-            let changed = WordChange::of_edit(edit, str::to_owned);
-            if self.words.all().all(|word| is_common(word)) && edit.is_scalar() && !self.has_name_of(edit) {
-                continue;
-            }
-            replaces_default |= edit.old.is_null() && changed.shared_with(&self.words) > 0;
-            // A chart can turn a key into the name of a variable.
-            let keys = BTreeSet::from_iter(edit.place.keys.iter().flat_map(|key| words(key)));
-            known = known.and(changed).and(WordChange { lost: keys.clone(), gained: keys });
-        }
-        self.words.gained.is_subset(&known.gained) && (replaces_default || self.words.lost.is_subset(&known.lost))
-    }
-
-    /// Whether it is a file, and each edit within it is one of these `edits`.
-    fn has_only(&self, edits: &[&CommitEdit]) -> bool {
-        !self.edits.is_empty() && self.edits.iter().all(|live| edits.iter().any(|edit| edit.contains(live)))
-    }
-
-    /// Whether it has the other words of an edited value, or else its key.
-    fn has_name_of(&self, edit: &CommitEdit) -> bool {
-        let mut names = words(edit.new.as_str().unwrap_or_default());
-        names.retain(|word| !is_common(word));
-        if names.is_empty() {
-            names.extend(edit.place.keys.iter().rfind(|key| !["enabled", "value"].contains(&key.as_str())).cloned());
-        }
-        names.iter().all(|name| self.letters.contains(&letters(name)))
-    }
-}
-
-/// The differences between two versions that the blamed edits do not account for.
-pub(super) struct UntracedChange<'a>(Vec<&'a LiveValue>);
-
-impl UntracedChange<'_> {
-    pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
-    pub(super) fn is_touched_by(&self, edit: &CommitEdit) -> bool {
-        let changed = WordChange::of_edit(edit, str::to_owned);
-        self.0.iter().any(|value| value.words.shared_with(&changed) > 0)
-    }
 }
 
 /// What differs between two versions in the cluster. Its words can be secret.
@@ -185,16 +121,11 @@ pub struct LiveChange {
 impl LiveChange {
     /// `config_maps` has the content of both versions.
     pub fn between(stable: &Version, failed: &Version, config_maps: &[Arc<Object>]) -> Self {
-        let fields = |version: &Version| {
-            let items = version.content().into_iter().flat_map(|content| &content.items);
-            let data = Value::from_iter(items.filter_map(|item| {
-                let config_map = config_maps.iter().find(|config_map| item.is_in(config_map))?;
-                Some((without_hash(&item.name), config_map.at("/data")?.clone()))
-            }));
-            json!({"image": version.get(WORKLOAD_IMAGE), "template": version.get(WORKLOAD_TEMPLATE), "data": data})
-        };
-        let old = fields(stable);
-        let new = fields(failed);
+        let failed_data = data_of(failed, config_maps);
+        let stable_data = with_names_of(data_of(stable, config_maps), &failed_data);
+        let fields = |version: &Version, data: Map<String, Value>| json!({"image": version.get(WORKLOAD_IMAGE), "template": version.get(WORKLOAD_TEMPLATE), "data": data});
+        let old = fields(stable, stable_data);
+        let new = fields(failed, failed_data);
         let has_other_content = old["data"] != new["data"];
         let mut change = Self { edits: edits_of_value(&old["template"], &new["template"]), ..Self::default() };
         change.hosts = HOST.captures_iter(&new.to_string()).map(|found| found[1].to_owned()).collect();
@@ -203,30 +134,37 @@ impl LiveChange {
         let names = BTreeSet::from_iter(
             [&old, &new].into_iter().filter_map(|side| side["data"].as_object()).flat_map(Map::keys),
         );
-        let edited = names.into_iter().filter(|name| old["data"][name] != new["data"][name]).count();
+        let edited = names.iter().filter(|name| old["data"][name] != new["data"][name]).count();
         let checksums = leaves.keys().filter(|path| is_config_checksum(path)).count();
+        let paths = Vec::from_iter(leaves.keys().cloned());
         for (path, [old, new]) in leaves {
             let is_consequence = is_stamp(&path, &old, &new)
+                || is_implied(&path, &old, &new, &paths)
                 || has_other_content && is_config_map_name(&path)
                 || checksums <= edited && is_config_checksum(&path);
             let with_keys =
                 |text: &str| BTreeSet::from_iter(words(&format!("{path} {} {text}", path.replace('.', " "))));
             let words = WordChange::between(&old, &new);
-            let context = WordChange { lost: with_keys(&old), gained: with_keys(&new) };
-            change.context = change.context.and(context).and(words.clone());
+            let context = WordChange { lost: with_keys(&old), gained: with_keys(&new) }.and(words.clone());
+            change.context = change.context.and(context.clone());
             change.changed = change.changed.and(words.clone());
             let synonyms = if path.ends_with("image") { "imageTag newTag appVersion" } else { "" };
             let letters = letters(&format!("{path}{synonyms}{old}{new}"));
+            let is_literal = !is_derived(&path, &old, &new);
             let mut edits = Vec::new();
             if path.starts_with("data.") {
                 edits = edits_of_entry(&old, &new);
                 change.entries.push(FileChange { before: old, after: new });
             }
             change.values.push(LiveValue {
+                field: field_name(&path, &names),
+                key: key_of(&path),
                 words,
+                context,
                 letters,
                 edits,
-                is_derived: has_other_content && (checksum_name(&path).is_some() || is_config_map_name(&path)),
+                is_literal,
+                follows_content: has_other_content && (checksum_name(&path).is_some() || is_config_map_name(&path)),
                 is_consequence,
                 is_in_subject: !path.starts_with("template."),
             });
@@ -302,7 +240,7 @@ impl LiveChange {
         let edits = Vec::from_iter(edits);
         let words = edits.iter().map(|edit| WordChange::of_edit(edit, str::to_owned));
         let words = words.fold(WordChange::default(), WordChange::and);
-        self.values.iter().any(|value| !value.is_derived && (words.covers(&value.words) || value.has_only(&edits)))
+        self.values.iter().any(|value| !value.follows_content && (words.covers(&value.words) || value.has_only(&edits)))
     }
 
     pub(super) fn without(&self, edits: &[CommitEdit]) -> UntracedChange<'_> {
@@ -318,6 +256,47 @@ impl LiveChange {
         let mut named = self.values.iter().filter(|value| value.is_in_subject);
         named.all(|value| value.has_only(&edits) || shown.iter().any(|words| words.shared_with(&value.words) > 0))
     }
+}
+
+/// The entries of the ConfigMaps of a `version`, by their names without a hash.
+fn data_of(version: &Version, config_maps: &[Arc<Object>]) -> Map<String, Value> {
+    let mut data = Map::new();
+    for item in version.content().into_iter().flat_map(|content| &content.items) {
+        let Some(config_map) = config_maps.iter().find(|config_map| item.is_in(config_map)) else { continue };
+        let maps = ["/data", "/binaryData"].into_iter().filter_map(|field| config_map.at(field)?.as_object());
+        data.insert(without_hash(&item.name).to_owned(), Value::Object(maps.flat_map(Map::clone).collect()));
+    }
+    data
+}
+
+/// Gives the ConfigMaps in `old` their `new` names. A chart can put any hash into a name, and the
+/// entries of a renamed ConfigMap have not all changed.
+fn with_names_of(mut old: Map<String, Value>, new: &Map<String, Value>) -> Map<String, Value> {
+    let removed = BTreeSet::from_iter(old.keys().filter(|name| !new.contains_key(*name)).cloned());
+    let added = BTreeSet::from_iter(new.keys().filter(|name| !old.contains_key(*name)).cloned());
+    if removed.len() == added.len() {
+        for (old_name, new_name) in removed.iter().zip(added) {
+            let entries = old.remove(old_name).unwrap_or_default();
+            old.insert(new_name, entries);
+        }
+    }
+    old
+}
+
+/// Names the field at a `path` for a person.
+fn field_name(path: &str, config_maps: &BTreeSet<&String>) -> String {
+    let entry = |name: &&String| {
+        let key = path.strip_prefix("data.")?.strip_prefix(name.as_str())?.strip_prefix('.')?;
+        Some(format!("`{key}` of ConfigMap {name}"))
+    };
+    let of_template = || format!("`{}`", path.trim_start_matches("template."));
+    inert(&config_maps.iter().rev().find_map(entry).unwrap_or_else(of_template))
+}
+
+/// The [`letters`] of the last key in a `path`. A variable has its name as its key.
+fn key_of(path: &str) -> String {
+    let path = path.strip_suffix("].value").unwrap_or(path);
+    letters(path.rsplit(['.', '[']).next().unwrap_or(path))
 }
 
 impl CommitEdit {
@@ -340,22 +319,4 @@ pub(super) fn edits_of_entry(old: &str, new: &str) -> Vec<CommitEdit> {
     let mut edits = edits_between(&TreePath::new("entry.yaml"), &file(old), &file(new));
     edits.retain(|edit| !edit.place.keys.is_empty());
     edits
-}
-
-fn checksum_name(path: &str) -> Option<&str> {
-    path.strip_prefix("template.").and_then(checksum_at)
-}
-
-fn is_config_checksum(path: &str) -> bool {
-    checksum_name(path).is_some_and(|name| !name.contains("secret"))
-}
-
-fn is_config_map_name(path: &str) -> bool {
-    ["configMap.name", "configMapRef.name", "configMapKeyRef.name"].iter().any(|end| path.ends_with(end))
-}
-
-/// Whether the value only names the deployed commit. Flux appends that to the version of a chart.
-fn is_stamp(path: &str, old: &str, new: &str) -> bool {
-    let has_same_chart = old.split('_').next() == new.split('_').next();
-    path.ends_with(REVISION_ANNOTATION) || path.ends_with("helm.sh/chart") && has_same_chart
 }

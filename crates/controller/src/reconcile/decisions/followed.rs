@@ -293,9 +293,9 @@ impl EditedFiles<'_> {
 fn choose(cause: BlamedCause, scope: &RevertScope<'_>, history: &PathHistory, app: &FailedApp) -> ChosenRevert {
     let choice = scope.choice(&cause.guilty, history);
     let part = choice.as_ref().and_then(|choice| history.part_of(&cause.guilty, &choice.failed, app.change()));
-    let of_rivals = cause.rivals.doubt(&part.as_ref().unwrap_or(&cause.guilty).commits);
+    let of_cause = cause.doubt(&part.as_ref().unwrap_or(&cause.guilty).commits);
     let of_choice = choice.map(|choice| if part.is_some() { choice.about_failed() } else { choice.about_all() });
-    let doubt = of_choice.into_iter().chain(of_rivals).reduce(|first, second| format!("{first}; {second}"));
+    let doubt = of_choice.into_iter().chain(of_cause).reduce(|first, second| format!("{first}; {second}"));
     let restores_version = part.is_none() && cause.restores_version(app);
     let guilty = part.unwrap_or(cause.guilty);
     let commits = some_of(guilty.commits.iter().map(CommitSha::short));

@@ -32,7 +32,7 @@ pub(super) const CHART_SOURCES: [&str; 5] = ["Bucket", "GitRepository", "HelmCha
 struct Resolved {
     /// The first one that is a commit of the branch.
     commit: Option<CommitSha>,
-    /// The other commits, the digests, and the chart versions from a range.
+    /// The other commits, the digests, and the chart versions that can change without a commit.
     foreign: BTreeSet<String>,
 }
 
@@ -288,7 +288,7 @@ impl ToolReader<'_> {
     }
 
     async fn progress(&self, status: ToolStatus<'_>) -> Result<ToolProgress, RepositoryError> {
-        let is_source = |revision: &ToolRevision| revision.identifies_content() || status.has_version_range();
+        let is_source = |revision: &ToolRevision| revision.identifies_content() || status.has_floating_chart();
         let attempted = self.resolve(&status.attempted(), is_source).await?;
         let applied = self.resolve(&status.applied(), is_source).await?;
         Ok(ToolProgress { attempted, applied })

@@ -43,11 +43,15 @@ fn history(states: &[Files], deployed: usize) -> PathHistory {
 
 /// The result for a `history` of files that are all read, if nothing else has changed.
 fn blame(history: &PathHistory, app: &FailedApp) -> Result<GuiltyCommits, String> {
+    let cause = cause_of(history, app)?;
+    cause.doubt(&cause.guilty.commits).map_or(Ok(cause.guilty), Err)
+}
+
+fn cause_of(history: &PathHistory, app: &FailedApp) -> Result<BlamedCause, String> {
     let inputs = AppInputs::all();
     let finding = history.blame(&app.change, &inputs);
     let rules = RivalRules::new(app, &inputs, finding.as_ref().ok());
-    let cause = rules.judge(finding, history, &OutsideChanges::default()).map_err(|suspects| suspects.message)?;
-    cause.rivals.doubt(&cause.guilty.commits).map_or(Ok(cause.guilty), Err)
+    rules.judge(finding, history, &OutsideChanges::default()).map_err(|suspects| suspects.message)
 }
 
 fn objects(manifests: &str) -> Vec<Object> {
@@ -90,13 +94,15 @@ fn applied(revert: &PlannedRevert, now: &Files) -> Option<Files> {
 fn pushed(file: &str, texts: &[&str], app: &FailedApp, deployed: usize) -> Result<String, String> {
     let states = Vec::from_iter(texts.iter().map(|text| Files::from([(file.to_owned(), (*text).to_owned())])));
     let history = history(&states, deployed);
-    let guilty = blame(&history, app)?;
-    if history.has_returned(&guilty) {
+    let cause = cause_of(&history, app)?;
+    let guilty = &cause.guilty;
+    if history.has_returned(guilty) {
         return Err("returned".to_owned());
     }
     let revert = guilty.plan_revert(app, Some(&BTreeSet::new()));
     let files = applied(&revert, states.last().unwrap()).ok_or("conflict")?;
-    revert.doubt.map_or_else(|| Ok(files[file].clone()), Err)
+    let doubts = Vec::from_iter(cause.doubt(&guilty.commits).into_iter().chain(revert.doubt));
+    if doubts.is_empty() { Ok(files[file].clone()) } else { Err(doubts.join("; ")) }
 }
 
 /// [`pushed`] for two pod templates, given as image, prompt and chart label.
@@ -151,12 +157,34 @@ fn a_value_that_the_pods_do_not_show_is_in_doubt() {
 }
 
 #[test]
-fn an_only_edit_that_the_pods_do_not_show_is_reverted_unless_it_may_concern_data_or_a_key() {
-    assert_eq!(revert("a.yaml", &["terse: false", "terse: true"], PROMPT, 1).unwrap(), "terse: false");
+fn an_only_edit_that_changes_a_checksum_is_reverted_unless_it_may_concern_data_or_a_key() {
+    let app = with_new_checksum();
+    assert_eq!(pushed("a.yaml", &["terse: false", "terse: true"], &app, 1).unwrap(), "terse: false");
     for form in ["db: {version: N}", "postgresql: {tag: N}", "apiKey: N", "{kind: Secret, data: {a: N}}"] {
-        let doubt = revert("a.yaml", &[&form.replace('N', "15"), &form.replace('N', "16")], PROMPT, 1).unwrap_err();
+        let doubt = pushed("a.yaml", &[&form.replace('N', "15"), &form.replace('N', "16")], &app, 1).unwrap_err();
         assert!(doubt.contains("cannot tell"), "{doubt}");
     }
+}
+
+#[test]
+fn an_only_edit_that_lacks_the_changed_value_is_in_doubt() {
+    let doubt = revert("a.yaml", &["terse: false", "terse: true"], PROMPT, 1).unwrap_err();
+    assert!(doubt.contains("`spec.containers[bot].env[PROMPT].value` in c1") && !doubt.contains("rude"), "{doubt}");
+}
+
+#[test]
+fn a_config_map_keeps_its_entries_under_a_name_with_any_hash() {
+    let live = |hash: &str, model: &str| {
+        let text = MANIFESTS.replace("configMapRef: {name: bot}", &format!("configMapRef: {{name: bot-{hash}}}"));
+        let data = format!("{{name: bot-{hash}}}, data: {{REGION: north, MODEL: {model}}}");
+        objects(&text.replace("{name: bot}, data: {MODEL: small}", &data))
+    };
+    let app = app("bot", &live("aa11", "small"), &live("bb22", "large"));
+    assert_eq!(pushed("a.yaml", &["model: small", "model: large"], &app, 1).unwrap(), "model: small");
+}
+
+fn with_new_checksum() -> FailedApp {
+    app("bot", &objects(MANIFESTS), &objects(&MANIFESTS.replace("aa11", "bb22")))
 }
 
 #[test]
@@ -250,8 +278,9 @@ fn a_sops_file_is_restored_whole_or_not_at_all() {
     let sops = |prompt: &str, key: &str| {
         format!("prompt: ENC[AES256_GCM,data:{prompt}]\n\n\n\nkey: ENC[AES256_GCM,data:{key}]\n")
     };
-    assert_eq!(revert("a.yaml", &[&sops("a", "a"), &sops("b", "a")], PROMPT, 1).unwrap(), sops("a", "a"));
-    assert!(revert("a.yaml", &[&sops("a", "a"), &sops("b", "b")], PROMPT, 1).unwrap_err().contains("`key` in a.yaml"));
+    let app = with_new_checksum();
+    assert_eq!(pushed("a.yaml", &[&sops("a", "a"), &sops("b", "a")], &app, 1).unwrap(), sops("a", "a"));
+    assert!(pushed("a.yaml", &[&sops("a", "a"), &sops("b", "b")], &app, 1).unwrap_err().contains("`key` in a.yaml"));
     let [now, good, failed] = [sops("b", "b"), sops("a", "a"), sops("b", "a")].map(|it| Some(Arc::from(it.as_bytes())));
     assert_eq!(undo(&TreePath::new("a.yaml"), &now, &FileChange { before: good, after: failed }), None);
     assert!(
@@ -280,14 +309,15 @@ fn a_repository_that_is_too_large_to_compare_is_a_doubt_if_the_tool_holds_the_re
     assert!(guilty.plan_revert(&app, None).doubt.unwrap().contains("too large to compare"));
 }
 
-/// The doubt about one commit, given as the files before and after. The pods read `config`.
+/// The doubt about the edits of one commit, given as the files before and after. The pods
+/// read `config`.
 fn doubt(files: &[(&str, &str, &str)], config: [&str; 2]) -> Option<String> {
     let [old, new] =
         config.map(|text| objects(&MANIFESTS.replace("MODEL: small", &format!("config: {}", json!(text)))));
     let before = files.iter().map(|(file, text, _)| ((*file).to_owned(), (*text).to_owned())).collect();
     let after = files.iter().map(|(file, _, text)| ((*file).to_owned(), (*text).to_owned())).collect();
     let app = app("bot", &old, &new);
-    blame(&history(&[before, after], 1), &app).unwrap().plan_revert(&app, Some(&BTreeSet::new())).doubt
+    cause_of(&history(&[before, after], 1), &app).unwrap().guilty.plan_revert(&app, Some(&BTreeSet::new())).doubt
 }
 
 #[test]
@@ -319,7 +349,7 @@ fn a_document_with_the_new_value_is_no_rival() {
     let app = app("bot", &objects(MANIFESTS), &objects(&MANIFESTS.replace("MODEL: small", "MODEL: short")));
     let commit =
         |file: &str, texts: [&str; 2]| history(&texts.map(|text| [(file.to_owned(), text.to_owned())].into()), 1);
-    let guilty = blame(&commit("values.yaml", ["terse: false", "terse: true"]), &app).unwrap();
+    let guilty = cause_of(&commit("values.yaml", ["terse: false", "terse: true"]), &app).unwrap().guilty;
     let inputs = AppInputs::default();
     let rules = RivalRules::new(&app, &inputs, Some(&guilty));
     for (file, is_rival) in [("manual/env.md", false), (".env.example", false), ("shared/env.tpl", true)] {
