@@ -139,6 +139,7 @@
 //! | How many pods and how much traffic does each version get? | `engine/rules/replicas.rs` and `engine/rules/routes.rs` |
 //! | When does stable take the traffic in a rollback? | `engine/rules/rollback.rs` |
 //! | How far back does the revert of a followed Deployment go? | `controller/reconcile/decisions/revert_scope.rs` |
+//! | Why does a revert wait for the pods of stable? | `engine/revert_target.rs` |
 //! | How is an edit of the spec rolled out and reverted? | `engine/rules/on_edit.rs` |
 //! | Where does the cause of a rejection come from, and what does `--accept` waive? | `engine/rules/explaining.rs` and `waivers.rs`, then `report/rejection.rs` |
 //! | How do people stop Serin without git? | `api/switches.rs`, then `engine/rules/veto.rs` and `suspended` in `engine/engine.rs` |

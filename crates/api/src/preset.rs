@@ -58,6 +58,8 @@ pub struct Safeguards {
     pub keeps_traffic_policy: bool,
     /// Whether an Istio sidecar outlives the streams of a generated pod without a `drainTimeout`.
     pub drains_sidecar: bool,
+    /// Whether a rollback is committed only while the pods of stable do not fail.
+    pub checks_revert_target: bool,
 }
 
 impl Preset {
@@ -111,6 +113,7 @@ impl Preset {
                 avoids_subsets: true,
                 keeps_traffic_policy: true,
                 drains_sidecar: true,
+                checks_revert_target: true,
             },
         }
     }

@@ -33,7 +33,8 @@
 //! state and changes the pods for the new weight.
 //!
 //! [`stored`] reads and migrates stored data. [`follow`] decides which version a followed
-//! Deployment has, and how far its tool has come with each commit.
+//! Deployment has, and how far its tool has come with each commit. [`revert_target`] decides
+//! whether git may return to the stable version.
 
 pub mod stored;
 pub mod follow;
@@ -44,6 +45,7 @@ pub mod input;
 pub mod plan;
 pub mod routing;
 mod releases;
+pub mod revert_target;
 pub mod rules;
 pub mod state;
 pub mod status;

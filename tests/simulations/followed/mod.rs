@@ -14,6 +14,7 @@ mod tool_progress;
 mod broken_stable;
 mod costs;
 mod explanations;
+mod failing_target;
 mod failure_modes;
 mod fault_search;
 mod first_version;

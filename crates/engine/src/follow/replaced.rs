@@ -1,7 +1,7 @@
 //! Decides which replaced releases git still builds on. Pure.
 
 use super::assess::HistoryFinding;
-use crate::state::active::ActiveRollout;
+use crate::state::active::{ActiveRollout, Phase};
 use crate::state::followed::DeployRecord;
 use crate::state::recorded::RolloutState;
 use crate::state::replaced::{MAX_REPLACED, ReplacedRelease};
@@ -19,11 +19,17 @@ pub(super) fn releases_before(live: &Digest, state: &RolloutState, namespace: &s
         releases.truncate(index);
     } else if !record.is_reverted() || state.has_futile_revert() {
         let rollout = state.active.as_ref().filter(|rollout| rollout.candidate.digest == previous.digest);
+        let passed_steps = previous.passed_steps.max(rollout.map_or(0, ActiveRollout::passed_steps));
+        // No revert may end at a release whose pods fail, whichever steps it has passed. A promoted
+        // version is not stable yet only if a person has promoted it, and it has no available pod.
+        let has_failing_pods = rollout.is_some_and(|rollout| {
+            rollout.phase == Phase::Promoting || state.pods.failures.candidate.instability.is_some()
+        });
         releases.push(ReplacedRelease {
             digest: previous.digest.clone(),
             origin: [&previous.commit, &previous.revision, &previous.appeared_at].into_iter().find_map(Clone::clone),
             commits: if record.is_reverted() { Vec::new() } else { previous.commits.clone() },
-            passed_steps: previous.passed_steps.max(rollout.map_or(0, ActiveRollout::passed_steps)),
+            passed_steps: if has_failing_pods { 0 } else { passed_steps },
         });
         releases.drain(..releases.len().saturating_sub(MAX_REPLACED));
     }

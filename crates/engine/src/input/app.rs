@@ -157,6 +157,14 @@ impl AppWorkload {
         ready
     }
 
+    /// The pods of its newest template.
+    pub(crate) fn updated_pods(&self, now: Timestamp) -> Vec<Pod<'_>> {
+        let mut pods = self.live_pods(now);
+        let revision = self.current_revision(&pods).map(str::to_owned);
+        pods.retain(|pod| self.revision_of(pod) == revision.as_deref());
+        pods
+    }
+
     pub(crate) fn rollout_command(&self, verb: &str) -> String {
         format!("kubectl -n {} rollout {verb} {}", self.object.namespace(), self.name().to_lowercase())
     }

@@ -25,6 +25,7 @@ pub struct ReplacedRelease {
     /// The commits that it has added, newest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub commits: Vec<CommitSha>,
+    /// 0 if its pods were failing when it was replaced.
     pub passed_steps: usize,
 }
 

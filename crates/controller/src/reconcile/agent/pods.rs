@@ -22,7 +22,7 @@ pub(crate) const AGENT_OF_POD: &str = "/metadata/labels/app.kubernetes.io~1insta
 const POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(10);
 
 /// The pods of an agent. Without a working watch, they come from the cache of the API server.
-pub(super) async fn pods_of(cluster: &dyn ClusterReader, agent: &Object) -> Result<Vec<Arc<Object>>, ClusterError> {
+pub(crate) async fn pods_of(cluster: &dyn ClusterReader, agent: &Object) -> Result<Vec<Arc<Object>>, ClusterError> {
     let (namespace, label) = (agent.namespace(), (workload_kind(agent).pod_label(), agent.name()));
     let mut pods = if cluster.is_current(&Kind::POD, namespace) {
         cluster.list_labelled(&Kind::POD, Some(namespace), label).await?

@@ -27,8 +27,10 @@ pub(crate) enum Made {
     Commit(NewCommit),
     /// Only a person may merge the commit, because of this doubt.
     InDoubt(NewCommit, String),
-    /// It has to wait.
+    /// It has to wait for a moment.
     Held,
+    /// It waits for a repair in the cluster, and counts as blocked until then.
+    Postponed,
     /// It is in git already, does not apply any more, or needs a person.
     Nothing,
 }
@@ -58,6 +60,11 @@ impl EditedFiles<'_> {
         if let Some(manifest) = self.loaded.manifest(&decision.agent)
             && VersionSource::of(&manifest) == VersionSource::Cluster
         {
+            if self.leads_to_stable(decision).await?
+                && let Some(waiting) = self.wait_for_stable(decision).await?
+            {
+                return Ok(waiting);
+            }
             let mut noted = decision.clone();
             let attempt = self.revert_followed(&manifest, &mut noted).await?;
             source.outbox.note_revert(decision, attempt.found.clone(), attempt.needs_person());
@@ -118,6 +125,9 @@ impl EditedFiles<'_> {
         };
         if let Some(why) = self.why_held(decision) {
             return set(QueueState::Pending(why), Made::Held);
+        }
+        if let Some(waiting) = self.wait_for_stable(decision).await? {
+            return Ok(waiting);
         }
         let mut noted = decision.clone();
         noted.step_log.extend(content.obstacles.iter().map(|why| format!("Not reverted: {why}.")));

@@ -174,6 +174,14 @@ impl EditedFiles<'_> {
         Ok(RevertAttempt { found, result: result.map(|revert| FollowedRevert { restored, ..revert }) })
     }
 
+    /// Whether the revert for a `decision` restores stable, and not a release that was replaced.
+    pub(super) async fn leads_to_stable(&self, decision: &Decision) -> Result<bool, PassError> {
+        let state = self.state_of(&decision.agent).await?.unwrap_or_default();
+        let Some(record) = state.followed.as_deref() else { return Ok(false) };
+        let Some(rejected) = record.digest().and_then(|digest| state.rejection(digest)) else { return Ok(false) };
+        Ok(RevertScope { state: &state, record, rejected }.base().is_none())
+    }
+
     async fn revert_commits(
         &mut self,
         guilty: &GuiltyCommits,

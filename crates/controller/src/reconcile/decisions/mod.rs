@@ -6,6 +6,7 @@ mod commit;
 mod content;
 pub(super) mod edits;
 mod followed;
+mod target;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -40,6 +41,9 @@ const MAX_REFUSALS: usize = 8;
 
 /// How long until a refused push is tried again. Usually a person has to change a rule first.
 const REFUSED_PUSH_RETRY: SignedDuration = SignedDuration::from_secs(60);
+
+/// How long until a postponed revert is tried again. Each try costs a fetch.
+const POSTPONED_RETRY: SignedDuration = SignedDuration::from_secs(30);
 
 /// One pass over the decisions of a source.
 struct PublishPass<'a> {
@@ -163,6 +167,7 @@ impl PublishPass<'_> {
                     decisions.push(decision);
                 }
                 Ok(Made::Held) => self.retry_in(WATCH_RETRY),
+                Ok(Made::Postponed) => self.retry_in(POSTPONED_RETRY),
                 Ok(Made::InDoubt(..) | Made::Nothing) => {}
                 Err(error) => {
                     decisions.push(decision);

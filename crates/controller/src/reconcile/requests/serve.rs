@@ -143,7 +143,7 @@ impl RequestPass<'_> {
         let (commit, doubt) = match made {
             Made::Commit(commit) => (commit, None),
             Made::InDoubt(commit, doubt) => (commit, Some(doubt)),
-            Made::Held | Made::Nothing => {
+            Made::Held | Made::Postponed | Made::Nothing => {
                 self.next.now.push(Task::Agent(decision.agent.clone()));
                 return Ok(None);
             }

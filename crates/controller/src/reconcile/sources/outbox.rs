@@ -251,6 +251,14 @@ impl Outbox {
         }
     }
 
+    /// Shows a decision as blocked, but lets each pass try it again without a new commit.
+    pub(crate) fn postpone(&self, decision: &Decision, why: &str) {
+        if let Some(queued) = self.0.lock().get_mut(&decision.agent).filter(|queued| queued.decision == *decision) {
+            queued.state = QueueState::Pending(why.to_owned());
+            queued.last_block = Some(why.to_owned());
+        }
+    }
+
     /// Notes that the git server refuses a push of this decision alone.
     pub(crate) fn refuse(&self, decision: &Decision, why: String, now: Timestamp) {
         if let Some(queued) = self.0.lock().get_mut(&decision.agent).filter(|queued| queued.decision == *decision) {
