@@ -10,7 +10,7 @@ use futures::stream::BoxStream;
 use serin::cli::exit::{ExitStatus, Failure};
 use serin::cli::wait::awaited::{AwaitedCommits, RecordPlace};
 use serin::cli::wait::git_log::GitLog;
-use serin::cli::wait::live_release::tool_progress;
+use serin::cli::wait::live_release::{RetryTimer, tool_progress};
 use serin::cli::wait::named_commit::lookups;
 use serin::cli::wait::source::{AwaitedSource, ClaimedPaths};
 use serin_api::workload::followed_deployment;
@@ -24,8 +24,10 @@ use serin_controller::reconcile::follow::live::release_id;
 use serin_controller::reconcile::follow::synced::SyncReader;
 use serin_controller::simulation::Simulation;
 use serin_controller::status_reader::read_file;
+use serin_engine::follow::delivery::problem::retry_deadline;
 use serin_git::simulated::SimulatedRepository;
 use serin_git::{Repository as _, Revision};
+use serin_io::clock::Clock as _;
 use serin_report::commit_lookup::{ChangedFiles, Descendants};
 use serin_report::release_result::{AwaitedRelease, ReleaseWait};
 use serin_report::status_branch::source_path;
@@ -157,6 +159,16 @@ pub(crate) fn wait_in_git(
 
 /// `serin wait AGENT --in-cluster --commit COMMIT`.
 pub(crate) fn wait_in_cluster(simulation: &Simulation, agent: &AgentKey, commit: &CommitSha) -> ChangeResult {
+    poll_in_cluster(simulation, agent, commit, &mut None)
+}
+
+/// One poll of that command, which remembers the `first_error` of the tool.
+pub(crate) fn poll_in_cluster(
+    simulation: &Simulation,
+    agent: &AgentKey,
+    commit: &CommitSha,
+    first_error: &mut Option<jiff::Timestamp>,
+) -> ChangeResult {
     let cluster = LiveObjects(&simulation.cluster);
     let live = simulation.cluster.live(&ObjectKey::agent(agent)).unwrap();
     let workload = followed_deployment(&live).unwrap();
@@ -175,7 +187,9 @@ pub(crate) fn wait_in_cluster(simulation: &Simulation, agent: &AgentKey, commit:
                     branch: None,
                     namespaces: &[],
                 };
-                let progress = tool_progress(&reader, &workload, &lookup.later).await;
+                let now = simulation.clock.now();
+                let timer = RetryTimer { first_error, deadline: retry_deadline(&live), now };
+                let progress = tool_progress(&reader, &workload, &lookup.later, timer).await;
                 lookup.note_tool(progress);
             }
         }

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::FormatVersion;
-use serin_api::deploy_tool::ProblemState;
 use serin_api::preset::Preset;
 use serin_base::ids::{BranchName, CommitSha, SourceName, TreePath};
 use serin_base::object::Kind;
@@ -109,7 +108,7 @@ impl SourceRecord {
     /// No agent shows such an error if the commit is outside of its `revertPaths`.
     fn failed_tools(&self) -> BTreeSet<String> {
         let problems = self.tools.values().filter_map(|sync| sync.problem.as_ref());
-        problems.filter(|problem| problem.state == ProblemState::Failed).map(ToString::to_string).collect()
+        problems.filter(|problem| problem.state.fails_commit()).map(ToString::to_string).collect()
     }
 
     /// What is wrong with the source, apart from the manifests of agents.

@@ -142,8 +142,13 @@ async fn error_of_tool(cluster: &dyn Cluster, agent: &Object) -> Option<String> 
     let workload = cluster.get(&key).await.ok()??;
     let tool = applier_of(cluster, &workload, &[]).await?;
     let parts = VersionParts { deployment: key, config_maps: BTreeSet::new(), has_hook: false };
-    let error = ToolStatus(&tool).position(&parts).error.filter(|error| error.state == ProblemState::Failed)?;
-    Some(format!("{} has failed to deploy ({}); `kubectl describe` shows its error", tool.key(), error.reason))
+    let error = ToolStatus(&tool).position(&parts).error?;
+    let what = match error.state {
+        ProblemState::Paused => return None,
+        ProblemState::Retrying | ProblemState::Overdue => "has not finished deploying",
+        ProblemState::Failed => "has failed to deploy",
+    };
+    Some(format!("{} {what} ({}); `kubectl describe` shows its error", tool.key(), error.reason))
 }
 
 /// Adds the open connections of each version, if the user may read the metrics of its pods.

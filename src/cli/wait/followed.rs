@@ -91,7 +91,7 @@ fn progress(sync: &SyncRecord, lookup: &CommitLookup) -> SyncProgress {
         (_, Some(problem)) if lookup.files == ChangedFiles::OfOtherApp && problem.state != ProblemState::Paused => {
             SyncProgress::Unknown
         }
-        (_, Some(problem)) if problem.state == ProblemState::Failed && lookup.later.has(problem.commit.as_ref()) => {
+        (_, Some(problem)) if problem.state.fails_commit() && lookup.later.has(problem.commit.as_ref()) => {
             SyncProgress::Failed(problem.to_string())
         }
         (_, Some(problem)) => behind(&format!("{} ({})", problem.reporter, problem.reason)),

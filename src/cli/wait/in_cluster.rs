@@ -6,10 +6,11 @@
 use std::path::Path;
 use std::time::Duration;
 
+use jiff::Timestamp;
 use tokio::time::Instant;
 
 use super::git_log::GitLog as _;
-use super::live_release::{LiveRelease, named_by_tool, read, tool_progress, unobserved_sibling};
+use super::live_release::{LiveRelease, RetryTimer, named_by_tool, read, tool_progress, unobserved_sibling};
 use super::named_commit::NamedCommit;
 use super::{Patience, WaitArgs};
 use crate::cli::common::connect::with_cluster_timeout;
@@ -25,8 +26,10 @@ use serin_base::object::Object;
 use serin_base::text::one_line;
 use serin_controller::reconcile::follow::synced::SyncReader;
 use serin_controller::settings::{Environment, GivenSettings};
+use serin_engine::follow::delivery::problem::retry_deadline;
 use serin_engine::status::details::{CommitProgress, REPORTING_TIME, StatusDetails};
 use serin_git::checkout::MAIN_BRANCH;
+use serin_io::clock::{Clock as _, SystemClock};
 use serin_report::commit_lookup::{ChangedFiles, SyncProgress};
 use serin_report::release_result::{
     AwaitedRelease, ReleaseWait, UNOBSERVED, has_only_unconfirmed_commit, last_commit_note,
@@ -95,6 +98,8 @@ struct Poller<'a> {
     /// Until then, a verdict can be from before a change that does not show in the release.
     trusts_at: Instant,
     is_failing: bool,
+    /// See [`RetryTimer::first_error`].
+    first_tool_error: Option<Timestamp>,
 }
 
 impl<'a> Poller<'a> {
@@ -108,8 +113,18 @@ impl<'a> Poller<'a> {
         let wait =
             seen.release.clone().filter(|_| commit.is_none()).map(|it| ReleaseWait::new(AwaitedRelease::Live(it)));
         let now = Instant::now();
-        let mut poller =
-            Self { agent, selection, commit, seen, states, states_at: now, wait, trusts_at: now, is_failing: false };
+        let mut poller = Self {
+            agent,
+            selection,
+            commit,
+            seen,
+            states,
+            states_at: now,
+            wait,
+            trusts_at: now,
+            is_failing: false,
+            first_tool_error: None,
+        };
         if poller.seen.agent.as_deref().is_some_and(|live| may_hide_change(live, poller.commit.as_ref())) {
             poller.distrust_status();
         }
@@ -194,7 +209,8 @@ impl<'a> Poller<'a> {
     async fn read_tool(&mut self) -> Result<(), Failure> {
         let branch = self.branch();
         let (Some(commit), Some(wait)) = (&self.commit, &mut self.wait) else { return Ok(()) };
-        let release = self.seen.agent.as_deref().and_then(|live| StatusDetails::read(live).release);
+        let Some(live) = self.seen.agent.as_deref() else { return Ok(()) };
+        let release = StatusDetails::read(live).release;
         let is_listed = |hash: &str| release.as_ref().is_some_and(|release| release.find(hash).is_some());
         let mut has_arrived = false;
         for lookup in wait.lookups().iter_mut().filter(|lookup| !is_listed(lookup.commit.as_str())) {
@@ -208,7 +224,9 @@ impl<'a> Poller<'a> {
                     let cluster = &self.agent.server;
                     let reader =
                         SyncReader { cluster, repository, reference: &lookup.commit, branch: None, namespaces: &[] };
-                    tool_progress(&reader, &self.seen.workload, &lookup.later).await
+                    let first_error = &mut self.first_tool_error;
+                    let timer = RetryTimer { first_error, deadline: retry_deadline(live), now: SystemClock.now() };
+                    tool_progress(&reader, &self.seen.workload, &lookup.later, timer).await
                 }
                 None => named_by_tool(self.agent, &self.seen.workload, &commit.hash).await.unwrap_or_default(),
             };

@@ -2,11 +2,14 @@
 
 use std::sync::Arc;
 
+use jiff::{SignedDuration, Timestamp};
+
 use crate::cli::common::connect::{cluster_failure, with_cluster_timeout};
 use crate::cli::common::switched_agent::SwitchedAgent;
 use crate::cli::exit::Failure;
 use serin_api::conditions::ConditionType;
-use serin_api::deploy_tool::{ProblemState, ToolRevision, ToolStatus};
+use serin_api::deploy_tool::{ErrorScope, ProblemState, ToolError, ToolRevision, ToolStatus};
+use serin_api::duration::after;
 use serin_api::siblings::template_digest;
 use serin_api::workload::{TESTED_KINDS, followed_deployment};
 use serin_base::ids::CommitSha;
@@ -66,24 +69,55 @@ pub(super) async fn unobserved_sibling(agent: &SwitchedAgent, live: &Object) -> 
     None
 }
 
+/// Times the retries of a tool. No agent records them for a commit outside of `revertPaths`.
+pub struct RetryTimer<'a> {
+    /// When the command first saw an error. It is kept between polls.
+    pub first_error: &'a mut Option<Timestamp>,
+    pub deadline: SignedDuration,
+    pub now: Timestamp,
+}
+
+impl RetryTimer<'_> {
+    /// Whether the tool has given up, or has had an `error` until the deadline.
+    fn has_failed(self, error: &ToolError) -> bool {
+        if error.state == ProblemState::Paused {
+            *self.first_error = None;
+            return false;
+        }
+        let first_seen = *self.first_error.get_or_insert(self.now);
+        let since = match error.scope {
+            ErrorScope::Latest { since: Some(reported) } => reported.min(first_seen),
+            ErrorScope::Latest { since: None } | ErrorScope::Attempt | ErrorScope::Check => first_seen,
+        };
+        error.state.fails_commit() || self.now >= after(since, self.deadline)
+    }
+}
+
 /// How far the tool of a `workload` has come with the reference commit of the `reader`.
-pub async fn tool_progress(reader: &SyncReader<'_>, workload: &ObjectKey, later: &Descendants) -> SyncProgress {
+pub async fn tool_progress(
+    reader: &SyncReader<'_>,
+    workload: &ObjectKey,
+    later: &Descendants,
+    timer: RetryTimer<'_>,
+) -> SyncProgress {
     let behind = |message: String| SyncProgress::Behind { message, release: None };
     let Ok(sync) = reader.read(workload).await else { return behind("cannot read your tool; trying again".to_owned()) };
     let Some(sync) = sync else { return SyncProgress::Unknown };
     let Some(synced) = sync.commit.clone() else { return SyncProgress::Unknown };
     let (tool, commit) = (&sync.tool, reader.reference.short());
     let waiting = format!("waiting for your tool to deploy commit {commit}");
+    let has_failed = match &sync.error {
+        Some(error) => reader.has_error_of_reference(&sync).await && timer.has_failed(error),
+        None => false,
+    };
     match &sync.error {
         _ if sync.is_complete && later.has(Some(&synced)) => SyncProgress::Synced { commit: synced, release: None },
         None if sync.follows_branch => behind(waiting),
         None => behind(format!("{waiting}: {tool} does not sync the branch by itself")),
-        Some(error) if error.state == ProblemState::Failed && reader.has_error_of_reference(&sync).await => {
-            SyncProgress::Failed(format!(
-                "{tool} has failed to deploy commit {commit} ({}); `kubectl describe` shows its error",
-                error.reason
-            ))
-        }
+        Some(error) if has_failed => SyncProgress::Failed(format!(
+            "{tool} has failed to deploy commit {commit} ({}); `kubectl describe` shows its error",
+            error.reason
+        )),
         Some(error) => behind(format!("{waiting}: {tool} reports {}", error.reason)),
     }
 }

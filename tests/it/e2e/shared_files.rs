@@ -94,8 +94,12 @@ async fn a_wait_ends_only_after_argo_cd_and_serin_have_the_commit() {
     let broken = site.push_file(SHARED, "tag: [\n", "a file that does not parse");
     let error = json!({"type": "ComparisonError", "message": "yaml", "lastTransitionTime": SystemClock.now()});
     report(json!({"sync": {"status": "Unknown"}, "conditions": [error]})).await;
+    both(&broken, "2s", 6, "waiting for");
+    serin(&["status", AGENT, "-n", &site.namespace, &kubeconfig], 0, "has not finished deploying (ComparisonError)");
+    let error = json!({"type": "SyncError", "message": "invalid", "lastTransitionTime": SystemClock.now()});
+    report(json!({"sync": {"status": "OutOfSync"}, "conditions": [error]})).await;
     both(&broken, "3m", 1, "has failed to deploy commit");
-    serin(&["status", AGENT, "-n", &site.namespace, &kubeconfig], 0, "has failed to deploy (ComparisonError)");
+    serin(&["status", AGENT, "-n", &site.namespace, &kubeconfig], 0, "has failed to deploy (SyncError)");
 
     // Serin does not learn of this push until it is announced.
     site.clone.pull();

@@ -41,7 +41,7 @@ fn after_a_newer_error_the_status_offers_no_command_for_the_rejected_release() {
     test.set("shop", "store");
     let condition = json!({"type": "ComparisonError", "message": "yaml", "lastTransitionTime": test.clock.now()});
     test.tool_reports(APPLICATION, &json!({"status": {"sync": {"status": "Unknown"}, "conditions": [condition]}}));
-    test.run_for(60);
+    test.run_for(660);
     let lines = lines(&test);
     assert!(lines.contains("has failed to deploy") && !lines.contains("retry") && !lines.contains("polite"), "{lines}");
 }

@@ -36,6 +36,7 @@ mod revert_scope;
 mod reverts;
 mod stuck;
 mod takeover;
+mod tool_errors;
 mod tools;
 mod untraced_values;
 mod waits;

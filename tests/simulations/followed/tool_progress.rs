@@ -5,7 +5,7 @@ use super::*;
 
 const SECRET: &str = "decrypted4711";
 
-fn in_sync(kind: &str) -> AgentTest {
+pub(super) fn in_sync(kind: &str) -> AgentTest {
     let mut test = deployed_by(kind);
     let commit = test.set("shop", "store");
     let status = if kind == APPLICATION { of_argo(&[commit.as_str()]) } else { of_flux(commit.as_str()) };
@@ -235,12 +235,12 @@ fn an_error_without_a_revision_does_not_fail_the_fix_before_the_tool_can_have_fe
     let broken = test.set("chart: 7", "chart: x");
     let conditions = json!([{"type": "ComparisonError", "message": format!("`helm template` failed: {SECRET}")}]);
     test.tool_reports(APPLICATION, &json!({"status": {"sync": {"status": "Unknown"}, "conditions": conditions}}));
-    test.run_for(30);
+    test.run_for(630);
     test.assert_result(&broken, "Failed(");
     let fix = test.set("chart: x", "chart: 9");
     test.run_for(300);
     test.assert_result(&fix, "Pending(\"Application prod/bot reports ComparisonError");
-    test.run_for(90);
+    test.run_for(330);
     test.assert_result(&fix, "Failed(");
 }
 
@@ -250,19 +250,20 @@ fn each_error_of_a_kustomization_is_reported_also_as_that_of_a_parent() {
         let mut test = in_sync(kind);
         test.tool_reports(RELEASE, &json!({"metadata": applied_by(KUSTOMIZATION), "status": of_flux("7.0.0")}));
         let commit = test.set("chart: 7", "chart: 9");
-        for (reason, message, result) in [
-            ("ArtifactFailed", "", "Pending"),
-            ("BuildFailed", "no such file", "Failed"),
-            ("UpgradeFailed", "MalformedYAMLError: yaml: line 24", "Failed"),
-            ("DependencyNotReady", "", "Pending"),
-            ("BuildFailed", "dial tcp", "Pending"),
-            ("ReconciliationFailed", "failed calling webhook", "Pending"),
-            ("ReconciliationFailed", "dry-run failed (Invalid)", "Failed"),
+        for (reason, is_stalled, result) in [
+            ("ArtifactFailed", false, "Pending"),
+            ("BuildFailed", false, "Pending"),
+            ("DependencyNotReady", false, "Pending"),
+            ("ReconciliationFailed", false, "Pending"),
+            ("AccessDenied", true, "Failed"),
         ] {
-            let ready = json!({"type": "Ready", "status": "False", "reason": reason, "message": message});
+            let mut conditions = vec![json!({"type": "Ready", "status": "False", "reason": reason})];
+            if is_stalled {
+                conditions.push(json!({"type": "Stalled", "status": "True", "reason": reason}));
+            }
             test.tool_reports(
                 KUSTOMIZATION,
-                &json!({"status": {"lastAttemptedRevision": commit, "conditions": [ready]}}),
+                &json!({"status": {"lastAttemptedRevision": commit, "conditions": conditions}}),
             );
             test.run_for(30);
             test.assert_result(&commit, &format!("{result}(\"Kustomization prod/bot"));

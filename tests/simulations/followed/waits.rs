@@ -3,7 +3,7 @@
 use super::app::{APP, AppTest, SHARED};
 use super::tools::APPLICATION;
 use super::*;
-use crate::wait::{GitWait, wait_in_cluster, wait_in_git};
+use crate::wait::{GitWait, poll_in_cluster, wait_in_cluster, wait_in_git};
 use serin::cli::exit::ExitStatus;
 
 const FAILED: Option<ExitStatus> = Some(ExitStatus::Findings);
@@ -92,8 +92,15 @@ fn a_shared_file_that_the_tool_cannot_build_fails_and_holds_no_prose() {
     let condition = json!({"type": "ComparisonError", "message": "yaml", "lastTransitionTime": app.test.repository.log(&app.test.branch)[0].at});
     app.test.tool_reports(APPLICATION, &json!({"status": {"sync": {"status": "Unknown"}, "conditions": [condition]}}));
     app.test.run_for(60);
+    app.test.assert_git_wait(&broken, None, "(ComparisonError)");
+    let mut first_error = None;
+    let mut poll = |app: &AppTest| {
+        format!("{:?}", poll_in_cluster(&app.test, &AgentKey::new("prod", "agent"), &broken, &mut first_error))
+    };
+    assert!(poll(&app).starts_with("Pending"));
+    app.test.run_for(600);
     app.test.assert_git_wait(&broken, FAILED, "has failed to deploy");
-    app.test.assert_cluster_wait(&broken, "NotApplied");
+    assert!(poll(&app).starts_with("NotApplied"));
     let prose = app.commit("notes.md", "text");
     app.test.run_for(30);
     app.test.assert_git_wait(&prose, PASSED, "changes no manifests");
@@ -106,6 +113,19 @@ fn a_shared_file_that_the_tool_cannot_build_fails_and_holds_no_prose() {
     app.test.assert_cluster_wait(&fix, "Pending");
     app.sync(400);
     app.test.assert_git_wait(&fix, PASSED, "is live");
+}
+
+#[test]
+fn later_commits_do_not_restart_the_deadline_of_a_shared_file() {
+    let [mut app, _] = with_argo_cd();
+    let broken = app.commit(SHARED, "{");
+    let status = json!({"sync": {"status": "Unknown"}, "conditions": [{"type": "ComparisonError"}]});
+    app.test.tool_reports(APPLICATION, &json!({"status": status}));
+    for count in 0..3 {
+        app.test.run_for(240);
+        app.commit("src/main.py", &count.to_string());
+    }
+    app.test.assert_git_wait(&broken, FAILED, "has failed to deploy");
 }
 
 #[test]

@@ -9,26 +9,6 @@ use serde_json::Value;
 use super::{ToolStatus, application_kind, argo_cd, flux};
 use serin_base::object::ObjectKey;
 
-/// Words of the errors that can end without a commit.
-const TRANSIENT: [&str; 16] = [
-    "authentication required",
-    "connection refused",
-    "connection reset",
-    "deadline exceeded",
-    "decryption failed",
-    "dial tcp",
-    "failed to list refs",
-    "failed to load live state",
-    "git fetch",
-    "helm dependency",
-    "helm pull",
-    "substitute from",
-    "timed out",
-    "timeout after",
-    "too many requests",
-    "code = unavailable",
-];
-
 const MAX_REASON_CHARS: usize = 64;
 
 /// The objects that make a version.
@@ -79,7 +59,9 @@ pub enum ProblemState {
     Paused,
     /// It tries again, and may succeed.
     Retrying,
-    /// It has given up, or each further attempt gets the same error.
+    /// It still tries, but Serin's deadline has passed. No tool reports this state.
+    Overdue,
+    /// It has given up, and tries again only after a change or a request.
     Failed,
 }
 
@@ -113,10 +95,12 @@ impl ErrorScope {
 }
 
 impl ProblemState {
-    /// Both tools repeat a failed build for ever, although most errors need another commit.
-    pub(super) fn of_build(condition: &Value) -> Self {
-        let message = message_of(condition).to_lowercase();
-        if TRANSIENT.iter().any(|words| message.contains(words)) { Self::Retrying } else { Self::Failed }
+    /// Whether the commit counts as failed. It still goes live if the tool deploys it later.
+    pub fn fails_commit(self) -> bool {
+        match self {
+            Self::Paused | Self::Retrying => false,
+            Self::Overdue | Self::Failed => true,
+        }
     }
 }
 

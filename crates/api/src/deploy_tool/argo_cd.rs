@@ -34,21 +34,19 @@ pub(super) fn activity(application: ToolStatus<'_>, parts: &VersionParts) -> Too
     }
 }
 
-/// The errors that keep Argo CD from comparing git with the cluster.
+/// The errors that keep Argo CD from comparing git with the cluster. It compares again at each
+/// refresh, so it never gives up on them.
 fn of_conditions(ToolStatus(application): ToolStatus<'_>) -> Option<ToolError> {
     if application.annotation("argocd.argoproj.io/skip-reconcile") == Some("true") {
         return Some(ToolError::paused("SkipReconcile"));
     }
     ["InvalidSpecError", "ComparisonError", "UnknownError", "DeletionError"].into_iter().find_map(|kind| {
         let condition = application.condition(kind)?;
-        let state = match kind {
-            "InvalidSpecError" => ProblemState::Failed,
-            // A failed health script has this condition too, and stops no sync.
-            "ComparisonError" if application.text("/status/sync/status") != Some("Unknown") => return None,
-            "ComparisonError" => ProblemState::of_build(condition),
-            _ => ProblemState::Retrying,
-        };
-        Some(ToolError::new(kind, state, ErrorScope::latest(condition)))
+        // A failed health script has this condition too, and stops no sync.
+        if kind == "ComparisonError" && application.text("/status/sync/status") != Some("Unknown") {
+            return None;
+        }
+        Some(ToolError::new(kind, ProblemState::Retrying, ErrorScope::latest(condition)))
     })
 }
 

@@ -23,10 +23,6 @@ const BEFORE_ATTEMPT: [&str; 10] = [
 /// The reasons with which Flux fails after it has applied all objects.
 const AFTER_APPLY: [&str; 4] = ["HealthCheckCanceled", "HealthCheckFailed", "PruneFailed", "TestFailed"];
 
-/// Words of the errors that Flux retries for ever, although only another commit ends them.
-const NEEDS_COMMIT: [&str; 6] =
-    ["(Invalid)", "execution error", "parse error", "yaml: line", "specifications of the schema", "executing \""];
-
 pub(super) fn of_helm_release(release: &Object, parts: &VersionParts) -> ToolActivity {
     let phase = if with_status(release, "Ready", "Unknown").is_none() {
         ToolPhase::Idle
@@ -75,13 +71,8 @@ fn error(release: &Object) -> Option<ToolError> {
     if reason == "DependencyNotReady" {
         return Some(ToolError::paused(reason));
     }
-    let state = if stalled.is_some() || NEEDS_COMMIT.iter().any(|words| message_of(ready).contains(words)) {
-        ProblemState::Failed
-    } else if reason == "BuildFailed" {
-        ProblemState::of_build(ready)
-    } else {
-        ProblemState::Retrying
-    };
+    // Without `Stalled`, Flux repeats every attempt, even a build of files that cannot be parsed.
+    let state = if stalled.is_some() { ProblemState::Failed } else { ProblemState::Retrying };
     let scope = if BEFORE_ATTEMPT.contains(&reason) {
         ErrorScope::latest(ready)
     } else if is_after_apply(ready) && !has_begun(release, "rollback") {

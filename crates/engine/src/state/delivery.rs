@@ -113,6 +113,10 @@ impl fmt::Display for ToolProblem {
         match self.state {
             ProblemState::Paused => write!(f, "{reporter} has not deployed {what} yet ({reason})"),
             ProblemState::Retrying => write!(f, "{reporter} reports {reason}, and has not finished deploying {what}"),
+            ProblemState::Overdue => write!(
+                f,
+                "{reporter} has failed to deploy {what} ({reason}), and keeps trying; `kubectl describe` shows its error"
+            ),
             ProblemState::Failed => {
                 write!(f, "{reporter} has failed to deploy {what} ({reason}); `kubectl describe` shows its error")
             }

@@ -1,7 +1,5 @@
 //! What the status says about the commits that the tool of a followed Deployment has to deploy.
 
-use jiff::SignedDuration;
-
 use super::problem::StatusProblem;
 use super::release_check;
 use super::verdict::{ReleaseFinding, VerdictCause};
@@ -11,21 +9,11 @@ use crate::rules::outcome::Transition;
 use crate::state::delivery::ToolProblem;
 use crate::state::recorded::RolloutState;
 use serin_api::conditions::Reason;
-use serin_api::deploy_tool::ProblemState;
-use serin_api::duration::after;
-
-/// How long a tool may retry until the agent counts as degraded.
-const RETRY_DEADLINE: SignedDuration = SignedDuration::from_mins(10);
 
 /// The error of the tool, if it needs a person.
 pub(super) fn failure(agent: &AgentContext<'_>, state: &RolloutState) -> Option<StatusProblem> {
     let problem = state.delivery()?.problem.as_ref()?;
-    let needs_person = match problem.state {
-        ProblemState::Paused => false,
-        ProblemState::Retrying => agent.now >= after(problem.since, RETRY_DEADLINE),
-        ProblemState::Failed => true,
-    };
-    needs_person.then(|| StatusProblem::new(Reason::DeployFailed, describe(agent, state, problem)))
+    problem.state.fails_commit().then(|| StatusProblem::new(Reason::DeployFailed, describe(agent, state, problem)))
 }
 
 /// The message for a `problem`. If the tool has rolled the commit back before a verdict, Serin has
@@ -46,7 +34,7 @@ pub(super) fn partial(agent: &AgentContext<'_>, state: &RolloutState) -> Option<
     let delivery = state.delivery().filter(|delivery| delivery.partial.is_some())?;
     let tool = agent.world.other_tool.as_ref()?.tool_name();
     Some(match &delivery.problem {
-        Some(problem) if problem.state == ProblemState::Failed => ReleaseFinding::new(
+        Some(problem) if problem.state.fails_commit() => ReleaseFinding::new(
             VerdictCause::DeployFailed,
             format!("{problem}; Serin does not test the part that is applied"),
         ),

@@ -12,12 +12,12 @@ use crate::reconcile::follow::live::release_id;
 use crate::reconcile::follow::synced::{SyncReader, ToolSync};
 use crate::reconcile::memory::synced_tools::{PolledTool, SeenCommit, SourceTools};
 use crate::reconcile::sources::Source;
-use serin_api::deploy_tool::ErrorScope;
+use serin_api::deploy_tool::{ErrorScope, ProblemState};
 use serin_api::duration::after;
 use serin_api::workload::followed_deployment;
 use serin_base::ids::AgentKey;
 use serin_base::object::ObjectKey;
-use serin_engine::follow::delivery::problem::SeenError;
+use serin_engine::follow::delivery::problem::{SeenError, retry_deadline};
 use serin_engine::state::delivery::ToolProblem;
 use serin_engine::status::details::REPORTING_TIME;
 
@@ -62,7 +62,10 @@ impl Controller {
                 Some(Some(tool)) if tool.record.is_idle && !has_moved => Some(tool),
                 Some(Some(tool)) if !(tool.record.is_idle || is_due && is_behind(&tool)) => Some(tool),
                 Some(None) if !has_moved => None,
-                known => self.poll_tool(&reader, &agent, &workload, known.flatten()).await,
+                known => {
+                    let deadline = retry_deadline(&manifest.object());
+                    self.poll_tool(&reader, &agent, &workload, deadline, known.flatten()).await
+                }
             };
             agents.insert(agent.to_string(), tool);
         }
@@ -82,6 +85,7 @@ impl Controller {
         reader: &SyncReader<'_>,
         agent: &AgentKey,
         workload: &ObjectKey,
+        deadline: SignedDuration,
         before: Option<PolledTool>,
     ) -> Option<PolledTool> {
         // After an error, a wait must not conclude that no tool reports.
@@ -96,7 +100,7 @@ impl Controller {
         tool.reported.clone_from(&sync.commit);
         tool.record.is_idle =
             !sync.follows_branch || tool.behind_since.is_some_and(|since| now >= after(since, PATIENCE));
-        tool.record.problem = problem_of(reader, &sync, tool.record.problem.as_ref(), now).await;
+        tool.record.problem = problem_of(reader, &sync, tool.record.problem.as_ref(), deadline, now).await;
         tool.record.tool = sync.tool;
         let deployed = sync.commit.filter(|_| sync.is_complete);
         tool.unconfirmed = deployed.map(|commit| SeenCommit::again(tool.unconfirmed.take(), &commit, now));
@@ -119,12 +123,22 @@ async fn problem_of(
     reader: &SyncReader<'_>,
     sync: &ToolSync,
     before: Option<&ToolProblem>,
+    deadline: SignedDuration,
     now: Timestamp,
 ) -> Option<ToolProblem> {
-    let error = sync.error.as_ref()?;
+    let Some(error) = &sync.error else {
+        // Both tools clear their error at the start of each attempt, and that restarts no deadline.
+        let is_retried =
+            |problem: &&ToolProblem| matches!(problem.state, ProblemState::Retrying | ProblemState::Overdue);
+        return before.filter(|problem| is_retried(problem) && !sync.is_complete).cloned();
+    };
     let (commit, is_certain) = match (error.scope, &sync.commit) {
         (ErrorScope::Attempt, Some(attempted)) => (attempted, true),
         _ => (reader.reference, reader.has_error_of_reference(sync).await),
     };
-    Some(SeenError { reporter: &sync.tool, error, commit: Some(commit), is_certain }.problem(before, now))
+    // The first commit keeps the error until its deadline. In a busy repository, it would otherwise
+    // pass the error on to a later commit each time, and none would ever fail.
+    let unfinished = before.filter(|before| before.state == ProblemState::Retrying && error.state == before.state);
+    let commit = unfinished.and_then(|before| before.commit.as_ref()).unwrap_or(commit);
+    Some(SeenError { reporter: &sync.tool, error, commit: Some(commit), is_certain, deadline }.problem(before, now))
 }

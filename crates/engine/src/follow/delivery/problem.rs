@@ -1,4 +1,5 @@
-//! Which commit an error of the tool is about, and whether the tool has given up on that commit.
+//! Which commit an error of the tool is about, and whether that commit has failed: the tool
+//! has given up, or has retried until a deadline. Only its state counts, and never its message.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -8,7 +9,9 @@ use crate::state::delivery::{ToolProblem, TrackedChange};
 use crate::state::followed::DeployRecord;
 use serin_api::deploy_tool::{ErrorScope, ProblemState, ToolError, ToolPhase};
 use serin_api::duration::after;
+use serin_api::workload::progress_deadline;
 use serin_base::ids::CommitSha;
+use serin_base::object::Object;
 
 /// How long an error must last. Flux notes a new revision before it resets its conditions.
 const CONFIRMATION: SignedDuration = SignedDuration::from_secs(10);
@@ -18,6 +21,14 @@ const FETCH_TIME: SignedDuration = SignedDuration::from_mins(6);
 
 /// How much earlier than Serin a tool may have seen a commit.
 const HEAD_START: SignedDuration = SignedDuration::from_mins(2);
+
+/// A progress deadline is about pods, and can be shorter than the retries of a tool.
+const SHORTEST_DEADLINE: SignedDuration = SignedDuration::from_mins(10);
+
+/// How long the tool of an `agent` may retry, from its first error for a commit.
+pub fn retry_deadline(agent: &Object) -> SignedDuration {
+    progress_deadline(agent).max(SHORTEST_DEADLINE)
+}
 
 /// The problem for a `record` whose log is up to date.
 pub(super) fn of(seen: &FollowInput<'_>, record: &DeployRecord) -> Option<ToolProblem> {
@@ -49,7 +60,8 @@ pub(super) fn of(seen: &FollowInput<'_>, record: &DeployRecord) -> Option<ToolPr
         }
         ErrorScope::Latest { .. } => record.change_log().get(1).is_none_or(|earlier| !earlier.is_undeployed()),
     };
-    Some(SeenError { reporter, error, commit, is_certain }.problem(before, seen.now))
+    let deadline = retry_deadline(seen.live.unwrap_or(seen.manifest));
+    Some(SeenError { reporter, error, commit, is_certain, deadline }.problem(before, seen.now))
 }
 
 /// An error of a tool, and the commit that it may be about.
@@ -59,19 +71,27 @@ pub struct SeenError<'a> {
     pub commit: Option<&'a CommitSha>,
     /// Whether no other commit can be the cause.
     pub is_certain: bool,
+    /// See [`retry_deadline`].
+    pub deadline: SignedDuration,
 }
 
 impl SeenError<'_> {
     /// The problem, which is final only after it has lasted since the one `before`.
     pub fn problem(&self, before: Option<&ToolProblem>, now: Timestamp) -> ToolProblem {
-        let Self { reporter, error, commit, is_certain } = *self;
-        let same = before.filter(|before| before.commit.as_ref() == commit && before.reason == error.reason);
-        let since = same.map_or(now, |before| before.since);
+        let Self { reporter, error, commit, is_certain, deadline } = *self;
+        // An outage can give each attempt another reason. A pause is no part of it.
+        let is_paused = error.state == ProblemState::Paused;
+        let same = before
+            .filter(|before| before.commit.as_ref() == commit && (before.state == ProblemState::Paused) == is_paused);
+        let since = same.map_or(now, |before| before.since.min(now));
         let is_older =
             matches!(error.scope, ErrorScope::Latest { since: Some(began) } if since > after(began, HEAD_START));
         let is_confirmed = now >= after(since, if is_certain && !is_older { CONFIRMATION } else { FETCH_TIME });
-        let state =
-            if error.state == ProblemState::Failed && !is_confirmed { ProblemState::Retrying } else { error.state };
+        let state = match error.state {
+            ProblemState::Paused => ProblemState::Paused,
+            ProblemState::Failed if is_confirmed => ProblemState::Failed,
+            ProblemState::Failed | ProblemState::Retrying | ProblemState::Overdue => retrying(since, deadline, now),
+        };
         ToolProblem {
             reporter: reporter.to_owned(),
             reason: error.reason.clone(),
@@ -96,6 +116,19 @@ fn is_rejected(seen: &FollowInput<'_>, commit: &CommitSha) -> bool {
 /// Both tools clear their error at the start of each attempt.
 fn during_retry(seen: &FollowInput<'_>, before: &ToolProblem) -> Option<ToolProblem> {
     let is_retried = seen.tool.activity.as_ref()?.phase != ToolPhase::Idle && seen.tool.begun == before.commit;
-    (is_retried && before.state != ProblemState::Paused)
-        .then(|| ToolProblem { state: ProblemState::Retrying, ..before.clone() })
+    if !is_retried {
+        return None;
+    }
+    let since = match before.state {
+        ProblemState::Paused => return None,
+        ProblemState::Retrying | ProblemState::Overdue => before.since,
+        // The tool had given up, so somebody has asked for this attempt.
+        ProblemState::Failed => seen.now,
+    };
+    let deadline = retry_deadline(seen.live.unwrap_or(seen.manifest));
+    Some(ToolProblem { state: retrying(since, deadline, seen.now), since, ..before.clone() })
+}
+
+fn retrying(since: Timestamp, deadline: SignedDuration, now: Timestamp) -> ProblemState {
+    if now >= after(since, deadline) { ProblemState::Overdue } else { ProblemState::Retrying }
 }

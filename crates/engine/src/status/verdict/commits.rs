@@ -8,7 +8,7 @@ use crate::state::recorded::RolloutState;
 use crate::state::releases::{Release, ReleaseOutcome};
 use crate::status::details::{CommitDetails, CommitProgress, ReleaseDetails};
 use crate::status::{delivery, release_check};
-use serin_api::deploy_tool::{DeployTool, ProblemState};
+use serin_api::deploy_tool::DeployTool;
 use serin_api::names::REVISION_ANNOTATION;
 use serin_api::workload::referenced_kind;
 use serin_base::ids::CommitSha;
@@ -123,7 +123,7 @@ fn with_problems(
         && let Some(problem) = record.problem_of(&change.commit)
     {
         let message = with_pod_problem(agent, state, delivery::describe(agent, state, problem));
-        if problem.state == ProblemState::Failed {
+        if problem.state.fails_commit() {
             return CommitProgress::Failed { message };
         } else if change.state != ChangeState::Deployed {
             return CommitProgress::Pending { message };
