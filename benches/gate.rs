@@ -44,14 +44,14 @@ fn init(flags: &[&str]) -> TempDir {
     directory
 }
 
-/// The percentage of `seeds` for which the gate fails a release.
+/// The percentage of `seeds` for which the gate stops a release. An overload gets no verdict.
 fn rejected(gate: &TempDir, release: &str, seeds: u64) -> f64 {
     let shop = ShoeShop::start();
     let fails = |seed: &u64| {
         let [url, stable, judge] = [release, "stable", "judge"].map(|name| shop.url(*seed, name));
         let flags = ["eval", "assistant-smoke", "--url", &url, "--baseline-url", &stable, "--judge-url", &judge];
         // A rollout also repeats a measurement that has an error.
-        (0..3).find_map(|_| serin(gate, &flags).filter(|code| *code <= 1)).expect("a verdict") == 1
+        (0..3).find_map(|_| serin(gate, &flags).filter(|code| *code <= 1)) != Some(0)
     };
     100.0 * (1..=seeds).filter(fails).count() as f64 / seeds as f64
 }

@@ -45,6 +45,8 @@ pub struct Safeguards {
     pub needs_git: bool,
     /// Whether a promotion says what no analysis has checked.
     pub names_gaps: bool,
+    /// Whether a new or edited case that both versions fail holds the release for review.
+    pub reviews_new_cases: bool,
     /// How long a load balancer gets to register a pod of a `workloadRef` after its isolation.
     pub registration_delay: SignedDuration,
     /// Whether Serin answers for the stable version that it holds back from another tool's release:
@@ -107,6 +109,7 @@ impl Preset {
                 includes_content: true,
                 needs_git: true,
                 names_gaps: true,
+                reviews_new_cases: true,
                 registration_delay: REGISTRATION_DELAY,
                 maintains_stable: true,
                 outlasts_stable: true,

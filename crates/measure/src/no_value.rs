@@ -23,6 +23,10 @@ impl NoValue {
         Self::new(MeasurementError::NoData, why)
     }
 
+    pub fn is_overload(&self) -> bool {
+        self.error == MeasurementError::Overloaded
+    }
+
     pub(super) fn reworded(self, reword: impl FnOnce(String) -> String) -> Self {
         Self { why: reword(self.why), ..self }
     }

@@ -14,6 +14,13 @@ use serin_base::text::counted;
 /// How many cases with the same finding a measurement names.
 const MAX_OF_FINDING: u32 = 5;
 
+const SAW_NOTHING: &str = "the test saw nothing, because different messages get the same text";
+
+const ONE_TEXT_ADVICE: &str =
+    "if that is an error message, repair the app, and otherwise add real questions or assertions to the tests";
+
+const CORRECT: &str = "correct the tests or the agent";
+
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Confirmation {
     /// The number of cases with each finding.
@@ -25,9 +32,22 @@ pub struct Confirmation {
     pub loss: Option<ConfirmedLoss>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub changes: Option<ResponseChanges>,
+    /// Set if the candidate has not failed, but the test could hardly have shown a failure.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub blind: Option<Blindness>,
     /// Some of the cases with a miss, the worst first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub cases: Vec<ConfirmedCase>,
+}
+
+/// Why a test has not seen the app work.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Blindness {
+    /// The candidate gives one text to the messages, and no assertion expects that text.
+    OneText,
+    /// Most cases fail on both versions.
+    SharedFailures,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,6 +56,9 @@ pub struct ConfirmedCase {
     pub finding: CaseFinding,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub required: bool,
+    /// Whether both versions fail it, and it is new or edited since the last good release.
+    #[serde(rename = "new", default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_new: bool,
     #[serde(flatten)]
     pub tries: CaseTries,
     /// The assertion that the candidate has missed, or why it gave no answer.
@@ -46,7 +69,7 @@ pub struct ConfirmedCase {
 impl Confirmation {
     pub fn new(mut cases: Vec<ConfirmedCase>, excess: Option<ExcessMisses>) -> Self {
         let mut counts = BTreeMap::new();
-        cases.sort_by_key(|case| (case.finding, !case.required));
+        cases.sort_by_key(|case| (case.finding, !case.required, !case.is_new));
         cases.retain(|case| {
             let count = counts.entry(case.finding).or_default();
             *count += 1;
@@ -75,7 +98,37 @@ impl Confirmation {
             return None;
         }
         let unanswered = self.cases.iter().find(|case| case.finding == CaseFinding::Unanswered);
-        self.required_case(CaseFinding::FailingOnBoth).or(unanswered)
+        let new = self.cases.iter().find(|case| case.is_new);
+        self.required_case(CaseFinding::FailingOnBoth).or(unanswered).or(new)
+    }
+
+    /// Why a person must review the release, and how to correct the tests.
+    pub fn hold(&self) -> Option<String> {
+        match self.blind {
+            Some(Blindness::OneText) => return Some(format!("{SAW_NOTHING}; {ONE_TEXT_ADVICE}")),
+            Some(Blindness::SharedFailures) => {
+                let example = self.cases.iter().find(|case| case.finding == CaseFinding::FailingOnBoth)?;
+                return Some(format!(
+                    "too few cases can tell the versions apart, because both fail {} of {}; {CORRECT}; {example}",
+                    self.count(CaseFinding::FailingOnBoth),
+                    counted(self.total(), "case")
+                ));
+            }
+            None => {}
+        }
+        let case = self.held_case()?;
+        let required = if case.required { "required " } else { "" };
+        Some(if case.finding == CaseFinding::Unanswered {
+            format!("{required}{case}; it is untested, and an edit of the tests runs it again")
+        } else if case.required {
+            format!("required {case}")
+        } else {
+            format!("new or edited {case}; {CORRECT}")
+        })
+    }
+
+    fn total(&self) -> u64 {
+        self.counts.values().copied().map(u64::from).sum()
     }
 
     fn required_case(&self, finding: CaseFinding) -> Option<&ConfirmedCase> {
@@ -87,7 +140,10 @@ impl Confirmation {
         if let Some(loss) = &self.loss {
             return loss.to_string();
         }
-        let total: u64 = self.counts.values().copied().map(u64::from).sum();
+        if self.blind == Some(Blindness::OneText) && self.count(CaseFinding::Failed) == 0 {
+            return SAW_NOTHING.to_owned();
+        }
+        let total = self.total();
         let mut parts = vec![format!("{} of {} passed", self.count(CaseFinding::Passed), counted(total, "case"))];
         let others = self.counts.iter().filter(|(finding, _)| **finding != CaseFinding::Passed);
         parts.extend(others.map(|(finding, count)| format!("{count} {}", finding.words())));

@@ -9,6 +9,8 @@ pub enum MeasurementError {
     NoData,
     /// A server, a judge or a template has failed. This says nothing about the app.
     Unavailable,
+    /// The app or the vendor of its model turns requests away. This says nothing about the release.
+    Overloaded,
     /// Neither stable nor the candidate answers a case.
     NeitherAnswers,
     /// A version that runs alone gives no answer.

@@ -78,7 +78,7 @@ impl TakenMeasurement {
     /// Whether it leaves the decision to a person.
     pub fn is_held(&self) -> bool {
         self.evidence.is_some_and(|evidence| evidence.standing == Standing::Held)
-            || self.confirmation().and_then(Confirmation::held_case).is_some()
+            || self.confirmation().and_then(Confirmation::hold).is_some()
     }
 
     pub fn confirmation(&self) -> Option<&Confirmation> {

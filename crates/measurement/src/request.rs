@@ -126,10 +126,12 @@ pub struct ConversationRequest {
     pub waived: WaivedTests,
     /// The only parts of the responses whose loss counts, if the version takes a release back.
     pub kept_parts: Option<BTreeSet<ResponsePart>>,
-    /// In place, what the last good release has responded.
+    /// What the last good release has responded. `None`: the agent has no release check.
     pub remembered: Option<RememberedResponses>,
-    /// For a version that runs alone, the IDs of the cases that the last good release has failed.
+    /// The IDs of the cases that the last good release has failed.
     pub known_failures: Option<BTreeSet<String>>,
+    /// The short digests of the cases of the last good release. `None`: no case counts as new.
+    pub known_cases: Option<BTreeSet<String>>,
     /// For scripted values, how many samples one measurement stands for.
     pub draws: Option<u32>,
     /// One measurement draws cases until this rule decides.
@@ -240,7 +242,9 @@ pub struct MeasuredDetails {
     pub has_unanswered_case: bool,
     /// The IDs of the cases that the version has not passed, or that a person has waived.
     pub failing_cases: BTreeSet<String>,
-    /// In place, what the version has responded.
+    /// The short digests of the cases that both versions could fail.
+    pub case_digests: BTreeSet<String>,
+    /// With a release check, what the version has responded.
     pub responses: RememberedResponses,
     pub suspect: Option<SuspectCase>,
     /// The sessions of both versions that `arenaEval` has found since the start of the rollout.

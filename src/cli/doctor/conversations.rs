@@ -122,6 +122,7 @@ async fn examine(
         config_map: get_any(query.config_map(&agent.namespace)).await?,
         judge: get_any(query.judge_provider(&agent.namespace)).await?,
         known_failures: None,
+        known_cases: None,
         waived: WaivedTests::default(),
         kept_parts: None,
         remembered: None,

@@ -83,8 +83,8 @@ impl ConfirmedEval<'_> {
         MetricReport::new(&metric, cases, pairwise, &measurement)
     }
 
-    /// Tries again only after a burst of errors, or while a server restarts.
-    /// A person retries after any other error.
+    /// Tries again only after a burst of errors, after the first overload, or while a server
+    /// restarts. A person retries after any other error.
     async fn measure(
         &self,
         metric: &Metric,
@@ -94,6 +94,7 @@ impl ConfirmedEval<'_> {
         let id = run_id();
         let listeners = &finished.log.listeners;
         let mut waited = 0;
+        let mut has_met_overload = false;
         loop {
             let wait = if waited < RESTART_SECONDS { ServerWait::ForAll } else { ServerWait::Ended };
             let candidate = WatchedVersion::new(self.candidate, listeners, wait);
@@ -114,7 +115,10 @@ impl ConfirmedEval<'_> {
                 observer: Some(observer),
             };
             let observed = run.measure().await;
-            if let Err(ConfirmError::Burst(why)) = &observed {
+            let is_overload = matches!(&observed, Err(ConfirmError::Other(why)) if why.is_overload());
+            let waits = matches!(observed, Err(ConfirmError::Burst(_))) || is_overload && !has_met_overload;
+            has_met_overload |= is_overload;
+            if waits && let Err(why) = &observed {
                 self.progress.suspend(|| print_note(&format!("waiting: {why}")));
                 sleep(shortened_in_tests(OUTAGE_WAIT)).await;
                 continue;

@@ -43,9 +43,9 @@ pub(crate) const HELP: &str = "\
 For the agent, set SERIN_AGENT_TOKEN, or SERIN_AGENT_USERNAME and SERIN_AGENT_PASSWORD. For the
 judge, set SERIN_JUDGE_API_KEY. Without them, --rendered reads the Secrets that the template names.
 
-Exit codes: 0 all conditions met, 1 a condition failed, 2 invalid flags, tests or manifests,
-3 template or app not found, 4 no result: the pod, the agent or the judge did not respond, or a
-comparison lacks evidence";
+Exit codes: 0 all conditions met, 1 a condition failed or needs a review, 2 invalid flags, tests or
+manifests, 3 template or app not found, 4 no result: the pod, the agent or the judge did not respond
+or is overloaded, or a comparison lacks evidence";
 
 /// Flags of `serin eval`.
 #[derive(Debug, clap::Args)]

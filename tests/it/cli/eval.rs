@@ -329,7 +329,7 @@ fn with_confirm_the_verdict_is_that_of_a_rollout() {
         ("count: 1", good, "Ann", 0, "smoke passes: 9 of 10 cases passed, 1 fixed"),
         ("count: 1", "Ann", good, 1, "smoke is worse than stable: 9 of 10 cases passed, 1 broken"),
         ("count: 1", "Ann", "Ann", 1, "(passed 0 of 7, stable 0 of 7); a rollout would wait for a person"),
-        ("count: 1", "Sorry", "Sorry", 4, "smoke has no result: too few cases can tell the versions apart"),
+        ("count: 1", "Sorry", "Sorry", 1, "smoke: the test saw nothing"),
         (compared, good, good, 0, "samples, mean 1 (stable 1), passed; 10 of 10 cases passed"),
         (compared, "Ann", good, 1, "smoke is worse than stable: 9 of 10 cases passed, 1 broken"),
         (few_samples, good, good, 1, "20 samples, mean 1 (stable 1), undecided"),

@@ -158,6 +158,13 @@ impl AppTest {
         commit
     }
 
+    /// Ends a hold for review, as `serin resume` does, and lets the rollout finish.
+    pub(super) fn approve(&mut self) {
+        self.test.resume(&AgentKey::new("prod", "agent")).unwrap();
+        self.test.fetch();
+        self.test.run_for(400);
+    }
+
     /// Deploys and names a commit that changes no pod.
     pub(super) fn deploy_other_file(&mut self) -> CommitSha {
         self.test.write("app/secret.yaml", "key: new\n");

@@ -47,12 +47,13 @@ fn after_a_newer_error_the_status_offers_no_command_for_the_rejected_release() {
 }
 
 #[test]
-fn a_case_that_fails_on_both_versions_is_a_warning_until_it_is_corrected() {
+fn an_unchanged_case_that_fails_on_both_versions_is_a_warning_until_it_is_corrected() {
     for mut app in [AppTest::followed(), AppTest::in_place("Deployment")] {
-        *app.vendor.lock() = "stale";
-        app.test.push_files(&[(TESTS, tests_for(&["rude", "vague", "stale"]))]);
+        *app.vendor.lock() = "slow";
+        // In place, only a check of edited tests shows that the running release fails it too.
+        app.test.push_files(&[(TESTS, tests_for(&["rude", "vague", "slow", "other"]))]);
         let commit = app.release("1.0", "2.0", 400);
-        let warning = "case \"stale\" guards nothing";
+        let warning = "case \"slow\" guards nothing";
         app.test.assert_result(&commit, "Live(");
         app.test.assert_result(&commit, "guards nothing");
         assert!(lines(&app.test).contains(warning), "{}", lines(&app.test));

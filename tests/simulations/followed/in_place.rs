@@ -80,6 +80,7 @@ fn a_case_that_the_last_good_version_fails_blames_no_release_until_it_has_passed
     )]);
     assert!(app.test.guard_message().contains("case \"stale\" failed"), "{}", app.test.guard_message());
     app.release("1.0", "2.0", 30);
+    app.approve();
     app.assert(Healthy, "True", "");
     *app.vendor.lock() = "";
     app.release("2.0", "3.0", 30);
@@ -96,6 +97,7 @@ fn edited_tests_run_again_after_an_outage_so_that_an_old_failure_blames_no_relea
     *app.vendor.lock() = "stale";
     app.test.run_for(300);
     app.release("1.0", "2.0", 30);
+    app.approve();
     app.assert(Healthy, "True", "");
 }
 

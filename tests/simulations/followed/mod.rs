@@ -5,6 +5,7 @@ mod admission;
 mod after;
 mod accounts;
 mod app;
+mod blind_tests;
 mod argo_cd;
 mod chart_label;
 mod commit_verdicts;

@@ -68,9 +68,11 @@ pub(super) fn with_each_record() -> Vec<Value> {
             "clue": "unfinishedText",
             "others": [{"kind": "cutOff"}, {"kind": "approval", "of": "pay"}, {"kind": "part", "of": {"kind": "json"}}],
         },
+        "blind": "oneText",
         "changes": {"cases": 3, "characters": sizes, "milliseconds": sizes, "tokens": sizes, "parts": list, "lists": list},
     });
     json_patch::merge(find_field(&mut measured, "confirmation").unwrap(), &fields);
+    find_field(&mut measured, "confirmation").unwrap()["cases"][0]["new"] = true.into();
     let mut reverted =
         with_reverted_block().0.live(Kind::AGENT_ROLLOUT, "agent").unwrap().at("/status").unwrap().clone();
     let figures = json!({"profile": {"tokens": 9, "items": 9, "casesWithTools": 1, "milliseconds": 9}, "largeChanges": ["tokens"]});

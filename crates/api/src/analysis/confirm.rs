@@ -148,6 +148,7 @@ pub enum ExcessKind {
     Answers,
     FirstTries,
     AllTries,
+    /// It leaves a measurement without a value. Before 0.8.0, it failed the candidate.
     Throttling,
 }
 
@@ -167,7 +168,9 @@ impl fmt::Display for ExcessMisses {
             ExcessKind::Answers => write!(f, "the candidate gave no answer in {own} tries, stable in {other}"),
             ExcessKind::FirstTries => write!(f, "the candidate failed {own} first tries, stable {other}"),
             ExcessKind::AllTries => write!(f, "the candidate failed {own} tries, stable {other}"),
-            ExcessKind::Throttling => write!(f, "HTTP status 429 or 503 for {own} requests, and for {other} of stable"),
+            ExcessKind::Throttling => {
+                write!(f, "HTTP status 429, 503 or 529 for {own} requests, and for {other} of stable")
+            }
         }
     }
 }

@@ -112,7 +112,7 @@ impl ResponseTraits {
     }
 }
 
-/// In place, what the last good release has responded, by the ID of the case.
+/// What the last good release has responded, by the ID of the case.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RememberedResponses(BTreeMap<String, ResponseTraits>);
 
@@ -128,6 +128,25 @@ impl RememberedResponses {
         if self.0.len() < MAX_REMEMBERED_CASES && used + parts.len() <= MAX_REMEMBERED_PARTS {
             self.0.entry(id.to_owned()).or_insert(ResponseTraits { parts, items: BTreeMap::new(), ..traits.clone() });
         }
+    }
+
+    /// Whether these responses suggest a loss against the `earlier` ones. Only repeats confirm it.
+    pub fn suggest_loss(&self, earlier: &Self) -> bool {
+        let mut cases_with_part: BTreeMap<&ResponsePart, usize> = BTreeMap::new();
+        let mut with_new_stock_text = 0;
+        for (id, new) in &self.0 {
+            let Some(old) = earlier.of_case(id) else { continue };
+            if new.is_cut_off && !old.is_cut_off {
+                return true;
+            }
+            with_new_stock_text += usize::from(new.has_stock_text && !old.has_stock_text);
+            for part in &old.parts {
+                *cases_with_part.entry(part).or_default() += 1;
+            }
+        }
+        let is_lost = |part: &ResponsePart| self.0.values().all(|new| !new.parts.contains(part));
+        with_new_stock_text >= MIN_CASES
+            || cases_with_part.into_iter().any(|(part, cases)| cases >= MIN_CASES && is_lost(part))
     }
 
     /// Prefers the cases of `newer`. A check outside a rollout does not run all cases.

@@ -51,6 +51,7 @@ pub(super) fn conversation_request(
         return Err("the judge is the Provider that this rollout tries; name another one".to_owned());
     }
     let drawn = before.map_or(0, |evidence| u32::try_from(evidence.samples).unwrap_or(u32::MAX));
+    let evidence = agent.state.release_check().map(|check| &check.evidence);
     let request = ConversationRequest {
         agent: agent.key.clone(),
         purpose: ConversationPurpose::Candidate,
@@ -63,10 +64,11 @@ pub(super) fn conversation_request(
         config_map: query.config_map(&agent.key.namespace).map(find).transpose()?,
         judge: judge.map(find).transpose()?,
         stable_prompt: if query.includes_prompt() { stable_prompt(agent) } else { None },
-        known_failures: None,
+        known_failures: evidence.and_then(|evidence| evidence.known_failures.clone()),
+        known_cases: agent.safeguards.reviews_new_cases.then(|| agent.state.released_cases()),
         waived: WaivedTests::default(),
         kept_parts: agent.state.parts_before_revert(),
-        remembered: None,
+        remembered: evidence.map(|evidence| evidence.responses.clone()),
         draws: metric.verdict.as_ref().map(|rule| rule.max_samples.saturating_sub(drawn).min(DRAWS)),
         verdict: metric.verdict.clone(),
         overdue_before: None,
@@ -78,11 +80,10 @@ pub(super) fn conversation_request(
     if agent.mode.runs_pods() {
         return Ok(request);
     }
-    let evidence = agent.state.release_check().map(|check| check.evidence.clone()).unwrap_or_default();
     Ok(ConversationRequest {
         purpose: ConversationPurpose::InPlace,
-        known_failures: Some(evidence.known_failures.unwrap_or_default()),
-        remembered: Some(evidence.responses),
+        known_failures: Some(request.known_failures.unwrap_or_default()),
+        remembered: Some(request.remembered.unwrap_or_default()),
         ..request
     })
 }

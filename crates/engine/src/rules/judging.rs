@@ -4,7 +4,6 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::state::side_records::{MetricRecords, SideRecord};
 use serin_api::analysis::Metric;
-use serin_api::analysis::confirm::CaseFinding;
 use serin_api::analysis::verdict::Samples;
 use serin_api::analysis::verdict::comparison::ComparedSamples;
 use serin_api::{Evidence, Standing, SuccessCondition, VerdictRule};
@@ -199,14 +198,8 @@ fn of_token_ratio(metric: &Metric, result: &Measurement) -> Option<JudgedValue> 
 
 /// The name and the result of a metric whose verdict waits for a person.
 pub(super) fn held(metric: &Metric, records: MetricRecords<'_>) -> Option<String> {
-    if let Some(case) = records.own.confirmation().and_then(Confirmation::held_case) {
-        let required = if case.required { "required " } else { "" };
-        let advice = if case.finding == CaseFinding::Unanswered {
-            "; it is untested, and an edit of the tests runs it again"
-        } else {
-            ""
-        };
-        return Some(format!("{}: {required}{}{advice}", metric.name, inert(&case.to_string())));
+    if let Some(why) = records.own.confirmation().and_then(Confirmation::hold) {
+        return Some(format!("{}: {}", metric.name, inert(&why)));
     }
     match records.pairwise() {
         Some(result) if result.standing == Some(Standing::Held) => Some(format!("{}: {result}", metric.name)),

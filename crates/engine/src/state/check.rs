@@ -44,7 +44,7 @@ pub struct CheckRecord {
 pub enum CheckOutcome {
     /// The version has passed, or the agent has no test conversations. This is final.
     Passed,
-    /// The version misses cases that would hold no rollout. This is final.
+    /// The version misses cases that would hold no rollout, or the test saw nothing. This is final.
     Tolerated(String),
     NotRun(String),
     Pending,

@@ -19,6 +19,7 @@ pub mod followed;
 pub mod format;
 pub mod hold;
 pub(crate) mod images;
+pub(crate) mod known_cases;
 pub(crate) mod known_versions;
 pub(crate) mod left_revert;
 pub(crate) mod pods;

@@ -10,6 +10,7 @@ use super::hold::{Hold, ReviewedTests};
 use crate::state::check::{CheckCause, CheckRecord};
 use crate::state::failure::{PendingFailure, StandIn};
 use crate::state::images::ImageRecord;
+use crate::state::known_cases::KnownCases;
 use crate::state::left_revert::LeftRevert;
 use crate::state::release_check::ReleaseCheck;
 use crate::state::replaced::KeptVersion;
@@ -158,7 +159,8 @@ pub struct RunningVersion {
     pub(crate) restart_check: Option<Box<RestartCheck>>,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) release_check: Option<Box<ReleaseCheck>>,
-    /// It is only shown, and no decision reads it.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) known_cases: Option<Box<KnownCases>>,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) unguarded: Option<UnguardedCases>,
     /// Whether stable may still have pods of a promotion that was reverted or replaced.

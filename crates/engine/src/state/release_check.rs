@@ -104,7 +104,7 @@ pub struct CheckEvidence {
     /// The same for the rollout in progress.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) rollout_failures: BTreeSet<String>,
-    /// In place with `compareResponses`, what the last good release has responded.
+    /// With `compareResponses`, what the last good release has responded.
     #[serde(skip_serializing_if = "is_default")]
     pub responses: RememberedResponses,
     /// The same for the rollout in progress.

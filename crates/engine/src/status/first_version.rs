@@ -37,6 +37,9 @@ pub(super) fn untested(state: &RolloutState) -> Option<StatusProblem> {
 }
 
 pub(super) fn warning(state: &RolloutState) -> Option<String> {
+    if let Some(CheckOutcome::Tolerated(why)) = result(state) {
+        return Some(format!("the first version is untested ({why})"));
+    }
     match &state.pods.running.retest.as_ref()?.result {
         CheckOutcome::NotRun(why) => Some(format!("stable could not be tested after the rollback ({why})")),
         CheckOutcome::Tolerated(why) => Some(format!("stable missed some cases after the last rollback ({why})")),

@@ -122,7 +122,10 @@ fn of_rollout(
         MeasurementError::NeitherAnswers if !changed.is_empty() => {
             format!("neither version answers, and the release has also changed {}", some_of(changed))
         }
-        MeasurementError::NeitherAnswers | MeasurementError::NoData | MeasurementError::Unavailable => return None,
+        MeasurementError::NeitherAnswers
+        | MeasurementError::NoData
+        | MeasurementError::Overloaded
+        | MeasurementError::Unavailable => return None,
     };
     let mut problem = StatusProblem::new(Reason::ReleaseFailed, format!("{finding}; {MAY_BE_OUTAGE}"));
     if let Some(record) = state.followed.as_ref().filter(|record| !record.is_reverted()) {

@@ -4,7 +4,8 @@ use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
 
 use super::confirm::{
-    ConfirmError, ConfirmedRun, EarlierFailures, ErrorBursts, LoadLimit, OUTAGE_WAIT, ResponseRules, TryLedger,
+    CaseHistory, ConfirmError, ConfirmedRun, EarlierFailures, ErrorBursts, LoadLimit, OUTAGE_WAIT, ResponseRules,
+    TryLedger,
 };
 use super::transcripts::MissedCases;
 use super::{CaseLog, CaseRunner, HOTFIX_HINT, shortened_in_tests};
@@ -63,9 +64,11 @@ pub(super) async fn hold(
         });
         finished.tries.lock().compare_with(EarlierFailures(names));
     }
+    finished.tries.lock().set_history(CaseHistory::of(request, &cases));
     if request.query.compares_responses {
         // Without known failures, this run only records what a good release does.
-        let remembered = request.remembered.clone().filter(|_| request.known_failures.is_some());
+        let remembered =
+            request.remembered.clone().filter(|_| request.runs_alone() && request.known_failures.is_some());
         let waived = request.waived.losses.clone();
         finished.tries.lock().compare_responses(ResponseRules {
             waived,
@@ -78,6 +81,8 @@ pub(super) async fn hold(
     names.extend(request.waived.cases.iter().cloned());
     let failing = cases.iter().filter(|case| names.contains(&without_controls(&case.name)));
     observed.details.failing_cases = failing.map(TestCase::id).collect();
+    let can_fail_on_both = |case: &&TestCase| request.query.confirms && (case.may_repeat() || case.always_runs());
+    observed.details.case_digests = cases.iter().filter(can_fail_on_both).map(TestCase::short_digest).collect();
     if request.remembered.is_some() {
         let ids = Vec::from_iter(cases.iter().map(TestCase::id));
         observed.details.responses = finished.tries.lock().responses_to_remember(&ids);

@@ -14,6 +14,7 @@ pub struct CaseError {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum CaseErrorCause {
     NeitherAnswers,
+    Overload,
     /// The judge or a content filter refuses the case, or Serin cannot read the answers.
     Refusal,
     /// The case exceeds the judge's context.
@@ -33,8 +34,16 @@ impl CaseError {
         Self { why: format!("{NEITHER_ANSWERS}: {why}"), cause: CaseErrorCause::NeitherAnswers }
     }
 
+    pub(super) fn overload(why: &str) -> Self {
+        let why = format!(
+            "the app is overloaded ({why}), which proves nothing about the release; \
+             check the rate limits and the status of the model's vendor"
+        );
+        Self { why, cause: CaseErrorCause::Overload }
+    }
+
     pub(super) fn is_of_this_case(&self) -> bool {
-        self.cause != CaseErrorCause::Other
+        !matches!(self.cause, CaseErrorCause::Other | CaseErrorCause::Overload)
     }
 
     /// The same error, with the name of the party that has caused it.
@@ -59,6 +68,7 @@ impl From<CaseError> for NoValue {
     fn from(error: CaseError) -> Self {
         match error.cause {
             CaseErrorCause::NeitherAnswers => Self::new(MeasurementError::NeitherAnswers, error.why),
+            CaseErrorCause::Overload => Self::new(MeasurementError::Overloaded, error.why),
             CaseErrorCause::Refusal | CaseErrorCause::Length | CaseErrorCause::NoVerdict | CaseErrorCause::Other => {
                 error.why.into()
             }

@@ -139,7 +139,7 @@ impl Judge<'_> {
                 // A filtered pair is skipped.
                 CaseErrorCause::Refusal | CaseErrorCause::NeitherAnswers => Ok(true),
                 CaseErrorCause::Length => Ok(false),
-                CaseErrorCause::NoVerdict | CaseErrorCause::Other => Err(error.why),
+                CaseErrorCause::NoVerdict | CaseErrorCause::Overload | CaseErrorCause::Other => Err(error.why),
             },
         }
     }

@@ -18,7 +18,7 @@ use super::events::called_tools;
 use super::login::{AT_LOGIN_PAGE, LoginError, LoginGrant, LoginNeed};
 use super::patience::RequestPatience;
 use super::probe::RawResponse;
-use super::throttling::{LastResponse, RequestCounts, is_limit, is_throttled, wait_after};
+use super::throttling::{FinalRefusal, LastResponse, OVERLOADED, RequestCounts, is_limit, is_throttled, wait_after};
 use crate::client::{cause, read};
 use crate::port_forward::LastFault;
 use serin_api::analysis::conversation::ChatProtocol;
@@ -70,7 +70,7 @@ impl<'a> Line<'a> {
             id,
             grant: Mutex::default(),
             cookies: Mutex::default(),
-            counts: Mutex::new(RequestCounts { is_postponed: false, is_undelivered: false, ..counts }),
+            counts: Mutex::new(RequestCounts { is_postponed: false, refusal: None, is_undelivered: false, ..counts }),
             started: Mutex::new(Instant::now()),
             delay: Mutex::default(),
             is_cached: AtomicBool::new(false),
@@ -255,12 +255,19 @@ impl<'a> Line<'a> {
             let is_limited = waits_for_limits && is_limit(status, retry_after);
             self.counts.lock().refused += u32::from(!is_limited || patience.is_new_refusal(progress));
             let for_limit = if is_limited { patience.next_wait(progress, retry_after) } else { None };
-            let wait = for_limit.or_else(|| wait_after(attempts, retry_after)).ok_or_else(|| refusal(status))?;
-            self.check_repeatable(response).await?;
+            if let Err(why) = self.check_repeatable(response).await {
+                self.counts.lock().refusal = Some(FinalRefusal::AfterWork);
+                return Err(why);
+            }
+            let Some(wait) = for_limit.or_else(|| wait_after(attempts, retry_after)) else {
+                self.counts.lock().refusal = Some(FinalRefusal::Declined);
+                return Err(refusal(status));
+            };
             if for_limit.is_some() {
                 *self.started.lock() += wait;
             } else if self.started.lock().elapsed() + wait >= self.endpoint.settings.timeout {
                 self.counts.lock().is_postponed = true;
+                self.counts.lock().refusal = Some(FinalRefusal::Declined);
                 return Err(format!("HTTP status {status}; the wait for a retry exceeds `timeout`"));
             }
             sleep(wait).await;
@@ -317,6 +324,8 @@ fn forbids_retry(response: &Response) -> bool {
 /// The error for an unexpected status.
 pub(super) fn refusal(status: StatusCode) -> String {
     let advice = match status.as_u16() {
+        // It has no standard name.
+        OVERLOADED => return format!("HTTP status {OVERLOADED} Overloaded"),
         400 | 422 => "; check that the message has the form that the agent expects",
         401 | 403 => "; check the credential",
         421 => {

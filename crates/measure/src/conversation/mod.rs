@@ -107,6 +107,7 @@ pub(crate) use probe::{ProbeResult, RawResponse};
 pub use reachability::{ServerWait, WatchedVersion};
 pub use rounds::CaseRounds;
 pub use runner::{CaseAttempt, CaseLog, CaseResult, CaseRunner, Comparison, TryKind};
+pub use shared_answer::is_echo;
 pub(crate) use simulated_user::CaseScript;
 pub use text_traits::{TextDigest, traits_of};
 pub(super) use throttling::RequestCounts;

@@ -11,7 +11,7 @@ use sse_core::{SseDecoder, SseEvent};
 use super::cache_marks::is_hit_in_body;
 use super::events::{StreamEvent, StreamProgress, is_failed_run};
 use super::line::{Line, refusal};
-use super::throttling::rate_limit_note;
+use super::throttling::{overload_note, rate_limit_note};
 use crate::client::{HttpResponse, cause, read};
 
 /// The size of one event, as that of a whole body.
@@ -60,11 +60,17 @@ impl AgentResponse {
     }
 
     pub(super) async fn read(response: Response) -> Result<Self, String> {
-        if !response.status().is_success() {
-            return Err(refusal(response.status()));
-        }
+        let status = response.status();
         let kind = response.headers().get(CONTENT_TYPE).and_then(|kind| kind.to_str().ok());
         let kind = kind.unwrap_or_default().to_ascii_lowercase();
+        // Many apps pass on the error of their vendor with a status of their own.
+        if status.is_server_error() && kind.contains("json") {
+            let body = read(response).await.map(|whole| whole.body).unwrap_or_default();
+            return Err(refusal(status) + overload_note(&String::from_utf8_lossy(&body)));
+        }
+        if !status.is_success() {
+            return Err(refusal(status));
+        }
         let has_lines = ["ndjson", "jsonl"].iter().any(|it| kind.contains(it));
         if has_lines || kind.starts_with("text/event-stream") {
             return Ok(Self::Events(EventStream::new(Some(response), has_lines)));

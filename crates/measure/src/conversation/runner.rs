@@ -11,7 +11,7 @@ use super::pairs::PairBasis;
 use super::reachability::ListenerLog;
 use super::simulated_user::CaseScript;
 use super::suspects::ReplyLog;
-use super::throttling::{LastResponse, RefusalLog, RequestCounts, UNASKED_RETRY};
+use super::throttling::{LastResponse, RefusalLog, RequestCounts, UNASKED_RETRY, names_overload};
 use super::unclear_text::{EMPTY_ANSWER, NO_TEXT_FOUND, WRONG_TEXT, would_pass_on_data};
 use super::unshown::UnshownMatch;
 use super::{CUT_OFF, Judge, JudgedPair, MAX_PROMPT_BYTES, PairwiseTask, Qualifications, Respondent};
@@ -187,12 +187,14 @@ impl CaseRunner<'_> {
 
     async fn result_of(&self, id: &str, case: &TestCase, log: &CaseLog) -> Result<CaseResult, CaseError> {
         let is_inconclusive = |side| log.refusals.get(id, side).is_some_and(RequestCounts::is_inconclusive);
+        let must_wait = |side| log.refusals.get(id, side).is_some_and(|counts| counts.must_wait(case.may_repeat()));
         let mut stable = None;
         if self.first_side(log) == AgentSide::Stable {
             stable = self.ask_stable(None, id, case, log).await?;
         }
         let mut candidate = match self.attempt((self.candidate, AgentSide::Candidate), id, case, log).await {
             Err(AttemptError::Grading(error)) => return Err(self.confirm_with_stable(error, id, case, log).await),
+            Err(AttemptError::Agent(why)) if must_wait(AgentSide::Candidate) => return Err(CaseError::overload(&why)),
             Err(AttemptError::Agent(why)) if is_inconclusive(AgentSide::Candidate) => return Err(why.into()),
             Err(AttemptError::Agent(why)) => Err(why),
             Ok(attempt) => Ok(attempt),
@@ -475,6 +477,12 @@ impl CaseAttempt {
     /// Whether each turn has an answer.
     pub(super) fn is_answered(&self) -> bool {
         !self.answers.is_empty() && self.answers.iter().all(|answer| !answer.text.trim().is_empty())
+    }
+
+    /// The error, if an overload has left it without answers. `counts` are those of its requests.
+    pub(super) fn overload(&self, counts: RequestCounts) -> Option<&str> {
+        let why = &self.failure.as_ref().filter(|_| self.answers.is_empty())?.what;
+        (counts.refusal.is_some() || names_overload(why)).then_some(why)
     }
 
     pub(super) fn is_cached(&self) -> bool {

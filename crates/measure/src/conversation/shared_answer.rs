@@ -30,6 +30,12 @@ pub(super) fn shared_answer(
     Some(short_hash(words.as_bytes()))
 }
 
+/// Whether the last of the `answers` quotes its `question`, and is no error message. Such an answer
+/// depends on the question, even if its other words never change.
+pub fn is_echo(answers: &[Answer], question: &str) -> bool {
+    answers.last().is_some_and(|answer| answer.text.contains(question) && apology(&answer.text, question).is_none())
+}
+
 /// An error message without the `question`, times and request IDs.
 fn apology(answer: &str, question: &str) -> Option<String> {
     let own = answer.replacen(question, "0", 1).to_lowercase();

@@ -1,4 +1,4 @@
-//! When to repeat a request after 429 or 503, and when such refusals count against the candidate.
+//! When to repeat a request after 429, 503 or 529, and when such refusals show an overload.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,7 +20,7 @@ pub(super) const FIRST_WAIT: Duration = Duration::from_millis(500);
 /// The longest wait between two conversations. Most rate limits count by the minute.
 const LONGEST_WAIT: Duration = Duration::from_secs(60);
 
-/// The chance of blaming a candidate that is refused as often as stable.
+/// The chance of calling a candidate overloaded that is refused as often as stable.
 const RISK: f64 = 0.01;
 
 /// The same for the requests after a pause, which only confirm that finding.
@@ -30,9 +30,12 @@ const RISK_AFTER_PAUSE: f64 = 0.1;
 pub(super) const UNASKED_RETRY: &str = "a request was repeated after HTTP status 503, so a tool may have run again; \
     respond with `x-should-retry: false` to prevent that, or with `Retry-After` if it is safe";
 
+/// Anthropic's status for an overload, which apps and gateways pass on.
+pub(super) const OVERLOADED: u16 = 529;
+
 /// Whether a server has declined to work. After any other error, it may have run a tool.
 pub(super) fn is_throttled(status: StatusCode) -> bool {
-    matches!(status, StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE)
+    matches!(status, StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE) || status == OVERLOADED
 }
 
 /// Whether a refusal is likely to end with the window of a rate limit.
@@ -48,9 +51,19 @@ pub(super) fn names_rate_limit(error: &str) -> bool {
         .any(|words| error.contains(words))
 }
 
+/// Whether an error is about a rate limit, or about a vendor that lacks capacity.
+pub(super) fn names_overload(error: &str) -> bool {
+    names_rate_limit(error) || error.to_lowercase().contains("overloaded")
+}
+
 /// The only detail of such an `error` that a message may show.
 pub(super) fn rate_limit_note(error: &Value) -> &'static str {
-    if names_rate_limit(&error.to_string()) { " (rate limit)" } else { "" }
+    let error = error.to_string();
+    if names_rate_limit(&error) { " (rate limit)" } else { overload_note(&error) }
+}
+
+pub(super) fn overload_note(error: &str) -> &'static str {
+    if names_overload(error) { " (overloaded)" } else { "" }
 }
 
 /// How long to wait after so many `attempts` were refused. `None`: they are enough.
@@ -65,6 +78,8 @@ pub struct RequestCounts {
     pub(super) refused: u32,
     /// Whether the last attempt had no time left to repeat a request.
     pub(super) is_postponed: bool,
+    /// Set if a refusal has ended the last attempt.
+    pub(super) refusal: Option<FinalRefusal>,
     /// Whether the cluster, an identity provider, a limit on logins or the model of a simulated
     /// user has stopped the last attempt.
     pub(super) is_undelivered: bool,
@@ -75,6 +90,15 @@ pub struct RequestCounts {
     pub(super) last_response: LastResponse,
     /// `Retry-After` of the last response.
     pub(super) retry_after: Option<Duration>,
+}
+
+/// A refusal after which Serin has not sent the request again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum FinalRefusal {
+    /// The agent has not worked on the request.
+    Declined,
+    /// A tool may have run.
+    AfterWork,
 }
 
 /// What the status of a response says about the agent.
@@ -109,6 +133,13 @@ impl RequestCounts {
         self.is_undelivered || self.is_postponed && self.refused < MAX_ATTEMPTS
     }
 
+    /// Whether the agent has declined the conversation, and asking stable now would be useless or
+    /// would run its tools once more.
+    pub(super) fn must_wait(self, may_repeat: bool) -> bool {
+        let can_wait = if may_repeat { self.last_response == LastResponse::RateLimit } else { self.accepted == 0 };
+        self.refusal == Some(FinalRefusal::Declined) && can_wait
+    }
+
     /// The wait that the last response has asked for, unless it was too long for a conversation.
     pub(super) fn open_wait(self) -> Option<Duration> {
         let is_open = self.last_response == LastResponse::RateLimit && !self.is_postponed;
@@ -129,7 +160,7 @@ impl RequestCounts {
 #[derive(Default)]
 pub struct RefusalLog {
     cases: Mutex<BTreeMap<String, [Option<RequestCounts>; 2]>>,
-    /// The sums when the measurement paused.
+    /// The sums when an overload last ended an attempt.
     before_pause: Mutex<Option<[RequestCounts; 2]>>,
 }
 

@@ -33,16 +33,14 @@ fn without_users(mut agent: Agent) -> Agent {
 
 #[tokio::test]
 async fn a_burst_of_errors_rejects_no_candidate_and_leaves_no_trace() {
-    for status in ["500 Down", "503 Down\r\nretry-after: 0"] {
-        let (candidate, has_ended) = in_outage(30, status).await;
-        let agent = without_users(confirming(60, &candidate, &scripted(&[]).await, &json!({})));
-        let pause = agent.observe().await.unwrap_err();
-        assert!(pause.contains(PAUSE) && pause.contains("HTTP status 50") && pause.contains("30 cases"), "{pause}");
-        has_ended.store(true, Ordering::SeqCst);
-        assert_eq!(confirmation(&agent).await.summary(), "60 of 60 cases passed");
-        assert_eq!(agent.observe().await.unwrap().details.transcripts, []);
-        assert_eq!(tries_of(&candidate, 0), 1);
-    }
+    let (candidate, has_ended) = in_outage(30, "500 Down").await;
+    let agent = without_users(confirming(60, &candidate, &scripted(&[]).await, &json!({})));
+    let pause = agent.observe().await.unwrap_err();
+    assert!(pause.contains(PAUSE) && pause.contains("HTTP status 500") && pause.contains("30 cases"), "{pause}");
+    has_ended.store(true, Ordering::SeqCst);
+    assert_eq!(confirmation(&agent).await.summary(), "60 of 60 cases passed");
+    assert_eq!(agent.observe().await.unwrap().details.transcripts, []);
+    assert_eq!(tries_of(&candidate, 0), 1);
 }
 
 #[tokio::test]

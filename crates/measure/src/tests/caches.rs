@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -199,4 +200,46 @@ fn a_varied_message_in_json_has_the_same_value() {
     let varied = turn.with_variation(5).message;
     assert_ne!(varied, turn.with_variation(6).message);
     assert_eq!(serde_json::from_str::<Value>(&varied).unwrap(), json!({"order": 7}));
+}
+
+/// A model that words each answer differently, and gets the case 0 wrong while the flag is set.
+/// Its semantic cache, if it has one, does not mark its responses.
+async fn sampling(cache: Option<Arc<Mutex<BTreeMap<usize, String>>>>, is_wrong: Arc<AtomicBool>) -> TestServer {
+    let calls = AtomicUsize::new(0);
+    TestServer::start(None, move |request| {
+        let number = case_number(request);
+        let word = if number == 0 && is_wrong.load(Ordering::SeqCst) { "wrong" } else { "right" };
+        let fresh = format!("{word} {}", calls.fetch_add(1, Ordering::SeqCst));
+        match &cache {
+            Some(cache) => completion(cache.lock().entry(number).or_insert(fresh)),
+            None => completion(&fresh),
+        }
+    })
+    .await
+}
+
+#[tokio::test]
+async fn one_miss_that_a_semantic_cache_repeats_gives_no_result_until_it_expires() {
+    let cache = Arc::<Mutex<BTreeMap<usize, String>>>::default();
+    let is_wrong = Arc::new(AtomicBool::new(true));
+    let candidate = sampling(Some(Arc::clone(&cache)), Arc::clone(&is_wrong)).await;
+    let agent = confirming(5, &candidate, &sampling(None, Arc::default()).await, &json!({}));
+    for _ in 0..2 {
+        let error = agent.observe().await.unwrap_err();
+        assert!(error.starts_with("case \"0\": one miss is repeated byte for byte"), "{error}");
+    }
+    is_wrong.store(false, Ordering::SeqCst);
+    cache.lock().clear();
+    assert!(!confirmation(&agent).await.fails());
+}
+
+#[tokio::test]
+async fn a_canned_wrong_answer_of_an_app_that_varies_its_other_answers_is_broken() {
+    let calls = AtomicUsize::new(0);
+    let candidate = TestServer::start(None, move |request| match case_number(request) {
+        0 => completion("wrong"),
+        _ => completion(&format!("right {}", calls.fetch_add(1, Ordering::SeqCst))),
+    });
+    let agent = confirming(5, &candidate.await, &sampling(None, Arc::default()).await, &json!({}));
+    assert_eq!(confirmation(&agent).await.count(CaseFinding::Broken), 1);
 }

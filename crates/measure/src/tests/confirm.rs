@@ -189,7 +189,6 @@ async fn an_outage_is_an_error_that_costs_little_and_hides_no_broken_case() {
     for (first, outage, error) in [
         (0, "e", "neither version answers: HTTP status 500"),
         (6, "e", "neither version answers: HTTP status 500"),
-        (0, "w", "too few cases can tell the versions apart"),
         (9, "r", "HTTP status 429"),
     ] {
         let (agent, candidate, has_ended) = in_outage(first, outage).await;
@@ -201,6 +200,15 @@ async fn an_outage_is_an_error_that_costs_little_and_hides_no_broken_case() {
         assert_eq!(confirmation(&agent).await.count(CaseFinding::Broken), 1, "{outage}");
         assert_eq!(tries_of(&candidate, 0), 1);
     }
+}
+
+#[tokio::test]
+async fn most_cases_that_fail_on_both_give_a_result_and_hide_no_broken_case() {
+    let stable = scripted(&["w"; 8]).await;
+    let found = confirmation(&confirming(10, &scripted(&["w"; 8]).await, &stable, &json!({}))).await;
+    assert_eq!((found.fails(), found.count(CaseFinding::FailingOnBoth)), (false, 8));
+    let stable = scripted(&["w"; 8]).await;
+    assert!(confirmation(&confirming(10, &scripted(&["w"; 9]).await, &stable, &json!({}))).await.fails());
 }
 
 #[tokio::test]

@@ -117,6 +117,7 @@ impl Agent {
                 config_map: None,
                 judge: None,
                 known_failures: None,
+                known_cases: None,
                 waived: serin_api::waiver::WaivedTests::default(),
                 kept_parts: None,
                 remembered: None,

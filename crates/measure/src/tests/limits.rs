@@ -8,7 +8,6 @@ use serde_json::json;
 use super::confirm::{confirmation, confirming, scripted};
 use super::conversation::{Agent, completion};
 use super::{TestServer, json_response};
-use serin_api::analysis::confirm::ExcessKind;
 
 /// The time of all pods, which passes only while requests are refused.
 #[derive(Clone, Default)]
@@ -52,12 +51,13 @@ async fn an_equal_candidate_outlasts_the_windows_of_a_limit_in_each_pod() {
 }
 
 #[tokio::test]
-async fn a_candidate_with_a_lower_limit_fails_also_after_the_pause() {
+async fn a_candidate_with_a_lower_limit_gets_no_result() {
     let windows = Windows::default();
     let mut agent = confirming(30, &windows.pod(2).await, &scripted(&[]).await, &json!({}));
     agent.request.has_users = false;
-    assert!(agent.observe().await.unwrap_err().contains("the candidate refused requests"));
-    assert_eq!(confirmation(&agent).await.excess.unwrap().kind, ExcessKind::Throttling);
+    for _ in 0..3 {
+        assert!(agent.observe().await.unwrap_err().contains("overloaded (HTTP status 429, 503 or 529 for"));
+    }
 }
 
 #[tokio::test]
@@ -73,10 +73,10 @@ async fn the_wait_for_a_limit_is_not_part_of_the_timeout() {
 }
 
 #[tokio::test]
-async fn a_candidate_that_accepts_nothing_fails_within_the_limit() {
+async fn a_candidate_that_accepts_nothing_gets_no_result_within_the_limit() {
     let pod = TestServer::always(json_response("429 Too Many Requests\r\nretry-after: 0", &json!({}))).await;
     let mut agent = confirming(3, &pod, &scripted(&[]).await, &json!({}));
     agent.request.query.concurrency = 1;
-    assert!(confirmation(&agent).await.fails());
-    assert_eq!(pod.requests().len(), 9 + 8 * 5, "only the first request waits for two minutes");
+    assert!(agent.observe().await.unwrap_err().contains("overloaded (HTTP status 429"));
+    assert_eq!(pod.requests().len(), 9, "the first request waits for two minutes, and ends the attempt");
 }

@@ -9,6 +9,7 @@ mod limits;
 mod live_scores;
 mod host;
 mod login;
+mod overload;
 mod pair_evidence;
 mod pairwise;
 mod port_forward;

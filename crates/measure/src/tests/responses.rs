@@ -251,12 +251,56 @@ async fn short_answers_with_different_facts_are_not_one_text() {
 }
 
 #[tokio::test]
-async fn a_narrow_assistant_passes_with_a_warning() {
+async fn a_narrow_assistant_may_reword_its_refusal() {
     let refusing = |text: &'static str| app(move |topic| if topic == 0 { good(0) } else { with_text(topic, text) });
-    let (candidate, stable) = (refusing("I only know ants.").await, refusing("Ask me about ants.").await);
-    let observed = comparing(&candidate, &stable, "", &json!({})).observe().await.unwrap();
-    assert!(observed.measured.warnings[0].starts_with("both versions give one text to most messages"));
-    assert_eq!(loss(&observed.details.cases.unwrap().confirmation.unwrap()), None);
+    let found = compare(&refusing("I only know ants.").await, &refusing("Ask me about ants.").await).await;
+    assert_eq!(found.summary(), "10 of 10 cases passed");
+}
+
+#[tokio::test]
+async fn a_narrow_assistant_must_not_lose_all_of_its_own_answers() {
+    for (own, text) in [(1, "Something went wrong."), (2, "Something went wrong."), (2, "Ask me about ants.")] {
+        let stable = app(move |topic| if topic < own { good(topic) } else { with_text(0, "Ask me about ants.") }).await;
+        let found = compare(&app(move |_| with_text(0, text)).await, &stable).await;
+        assert_eq!(loss(&found).as_deref(), Some("gives one text to most messages"), "{own} {text}");
+    }
+}
+
+#[tokio::test]
+async fn one_text_on_both_versions_is_no_pass() {
+    let lucky: Script = |topic| if topic == 0 { good(0) } else { with_text(0, "Sorry.") };
+    let versions: [(Script, Script); 4] = [
+        (|_| with_text(0, "Sorry."), |_| with_text(0, "Sorry.")),
+        (|_| with_text(0, "Sorry."), |_| with_text(0, "Try later.")),
+        (|_| with_text(0, "No."), |_| with_text(0, "No.")),
+        (lucky, |_| with_text(0, "Sorry.")),
+    ];
+    for (candidate, stable) in versions {
+        let found = compare(&app(candidate).await, &app(stable).await).await;
+        assert!(!found.fails() && found.summary().starts_with("the test saw nothing"), "{found}");
+    }
+    assert_eq!(compare(&app(good).await, &app(lucky).await).await.summary(), "10 of 10 cases passed");
+}
+
+#[tokio::test]
+async fn an_apology_that_quotes_each_message_is_one_text() {
+    for (text, is_blind) in [("Sorry, I cannot answer: MESSAGE", true), ("You have asked: MESSAGE", false)] {
+        let reply =
+            move |request: &str| json_response("200 OK", &with_text(0, &text.replace("MESSAGE", &message(request))));
+        let server = TestServer::start(None, reply).await;
+        assert_eq!(compare(&server, &server).await.hold().is_some(), is_blind, "{text}");
+    }
+}
+
+#[tokio::test]
+async fn only_an_assertion_that_an_apology_would_fail_sees_something_in_one_text() {
+    let refusing = app(|_| with_text(0, "I only know ants.")).await;
+    for (kind, value, sees) in [("contains", "ants", true), ("not-contains", "password", false)] {
+        let case = |topic| json!({"turns": [{"message": format!("About the {topic}?"), "assert": [{"type": kind, "value": value}]}]});
+        let fields = format!("compareResponses: true, tests: {}", Value::from_iter(TOPICS.map(case)));
+        let found = confirmation(&Agent::new(&refusing.url, &refusing.url, &fields)).await;
+        assert_eq!(found.summary() == "10 of 10 cases passed", sees, "{found}");
+    }
 }
 
 #[tokio::test]

@@ -5,8 +5,10 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
+use super::confirm::confirmation;
 use super::conversation::{Agent, body, completion, saying};
 use super::{Reply, TestServer, json_response};
+use serin_api::analysis::confirm::CaseFinding::{Failed, Unanswered};
 
 const ONE_CASE: &str = "tests: [{turns: [{message: a}]}]";
 
@@ -38,37 +40,37 @@ async fn only_the_refused_turn_is_repeated_after_the_wait_that_the_agent_asks_fo
 async fn a_turn_that_may_have_run_a_tool_is_sent_once() {
     let fields =
         format!("protocol: http, http: {{body: ['{{{{message}}}}'], toolCallsPath: '{{.calls}}'}}, {ONE_CASE}");
-    for (reply, requests) in [
-        (refusal(500, 0), 1),
-        (Reply::Close, 1),
-        (json_response("429 Busy", &json!({"calls": ["refund"]})), 1),
-        (json_response("429 Busy\r\nx-should-retry: false", &json!({})), 1),
-        (refusal(503, 0), 5),
+    for (reply, finding) in [
+        (refusal(500, 0), Failed),
+        (Reply::Close, Failed),
+        (json_response("429 Busy", &json!({"calls": ["refund"]})), Unanswered),
+        (json_response("429 Busy\r\nx-should-retry: false", &json!({})), Unanswered),
     ] {
         let (pod, stable) = (TestServer::always(reply).await, saying("a").await);
-        assert_eq!(Agent::new(&pod.url, &stable.url, &fields).measure().await.unwrap().passed, 0);
-        assert_eq!(pod.requests().len(), requests);
+        assert_eq!(confirmation(&Agent::new(&pod.url, &stable.url, &fields)).await.count(finding), 1);
+        assert_eq!(pod.requests().len(), 1);
     }
 }
 
 #[tokio::test]
-async fn a_wait_beyond_the_timeout_fails_a_case_only_at_the_fifth_attempt() {
+async fn a_wait_beyond_the_timeout_never_fails_a_case() {
     let (pod, stable) = (busy(1, refusal(429, 600)).await, saying("a").await);
     let agent = Agent::new(&pod.url, &stable.url, ONE_CASE);
-    for _ in 1..5 {
-        assert!(agent.measure().await.unwrap_err().ends_with("exceeds `timeout`"));
+    for _ in 0..6 {
+        assert!(agent.measure().await.unwrap_err().contains("exceeds `timeout`"));
     }
-    assert_eq!((agent.measure().await.unwrap().passed, pod.requests().len()), (0, 5));
+    assert_eq!(pod.requests().len(), 6);
 }
 
 #[tokio::test]
-async fn refusals_fail_the_candidate_only_if_stable_clearly_has_fewer() {
+async fn refusals_prevent_a_result_only_if_stable_clearly_has_fewer() {
     let fields = format!("concurrency: 1, tests: [{}]", ["{turns: [{message: a}]}"; 40].join(", "));
-    for ([own, other], fails) in [([10, 99], false), ([3, 3], false), ([3, 99], true)] {
+    for ([own, other], is_overloaded) in [([10, 99], false), ([3, 3], false), ([3, 99], true)] {
         let (pod, stable) = (busy(own, refusal(503, 0)).await, busy(other, refusal(503, 0)).await);
-        let cases = Agent::new(&pod.url, &stable.url, &fields).measure().await.unwrap();
-        let found = cases.confirmation.unwrap();
-        assert_eq!([found.fails(), found.to_string().contains("HTTP status 429 or 503 for")], [fails; 2], "{found}");
+        match Agent::new(&pod.url, &stable.url, &fields).measure().await {
+            Ok(cases) => assert!(!is_overloaded && cases.passed == 40, "{cases}"),
+            Err(why) => assert!(is_overloaded && why.contains("HTTP status 429, 503 or 529 for"), "{why}"),
+        }
     }
 }
 
@@ -85,7 +87,7 @@ async fn the_judge_is_asked_again_too() {
 async fn a_refusal_that_shows_a_call_is_not_repeated_even_without_tool_calls_path() {
     let pod = TestServer::always(json_response("503 Busy", &json!({"tool_calls": [{"name": "refund"}]}))).await;
     let stable = saying("a").await;
-    assert_eq!(Agent::new(&pod.url, &stable.url, ONE_CASE).measure().await.unwrap().passed, 0);
+    assert_eq!(confirmation(&Agent::new(&pod.url, &stable.url, ONE_CASE)).await.count(Unanswered), 1);
     assert_eq!(pod.requests().len(), 1);
 }
 

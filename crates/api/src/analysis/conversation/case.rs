@@ -12,6 +12,12 @@ use serin_base::text::{one_line, shorten};
 /// How many characters of a rule a failure quotes.
 const MAX_QUOTED_RULE: usize = 240;
 
+/// The error message of an app, against which assertions are tried.
+const APOLOGY: &str = "Something went wrong, please try again.";
+
+/// The length of [`TestCase::short_digest`]. The state has one for each case.
+const SHORT_DIGEST: usize = 8;
+
 /// One conversation with a new session.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TestCase {
@@ -124,6 +130,15 @@ impl TestCase {
         short_hash(Value::from_iter(self.turns.iter().map(written)).to_string().as_bytes())
     }
 
+    /// What the state remembers of a case, to notice that it is new or edited.
+    pub fn short_digest(&self) -> String {
+        Self::shorten_digest(&self.digest())
+    }
+
+    pub fn shorten_digest(digest: &str) -> String {
+        digest.chars().take(SHORT_DIGEST).collect()
+    }
+
     /// Lets any answer pass, unless the case is required.
     pub fn waive(&mut self) {
         for turn in self.turns.iter_mut().filter(|_| !self.is_required) {
@@ -150,10 +165,20 @@ impl TestCase {
 
     /// Whether an assertion would fail the error message of an app.
     pub fn expects_particular_text(&self) -> bool {
-        let apology = Answer::from("Something went wrong, please try again.".to_owned());
+        let apology = Answer::from(APOLOGY.to_owned());
         let assertions = self.turns.iter().flat_map(|turn| &turn.assertions);
         assertions
             .filter(|assertion| assertion.is_about_text() && !assertion.expects_json())
+            .any(|assertion| assertion.grade(&apology, None).is_ok_and(|grade| !grade.passed))
+    }
+
+    /// Whether passing it shows that the app works, because an error message would fail it.
+    /// A rubric may accept such a message.
+    pub fn has_expectation(&self) -> bool {
+        let apology = Answer::from(APOLOGY.to_owned());
+        let assertions = self.turns.iter().flat_map(|turn| &turn.assertions);
+        assertions
+            .filter(|assertion| assertion.weight > 0.0)
             .any(|assertion| assertion.grade(&apology, None).is_ok_and(|grade| !grade.passed))
     }
 

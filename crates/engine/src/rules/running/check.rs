@@ -13,6 +13,7 @@ use crate::rules::outcome::Transition;
 use crate::state::check::{CheckCause, CheckOutcome, CheckRecord};
 use serin_api::Step;
 use serin_api::analysis::Metric;
+use serin_api::analysis::confirm::CaseFinding;
 use serin_api::analysis::responses::RememberedResponses;
 use serin_base::object::short_hash;
 use serin_base::text::inert;
@@ -35,6 +36,8 @@ pub(super) struct CheckAttempt {
     pub(super) cause: CheckCause,
     /// The IDs of the cases that the version has not passed.
     pub(super) failing_cases: BTreeSet<String>,
+    /// The short digests of the cases that have run.
+    pub(super) case_digests: BTreeSet<String>,
     pub(super) responses: RememberedResponses,
     /// Whether the check had failed before this attempt.
     pub(super) had_failed: bool,
@@ -115,6 +118,7 @@ pub(super) fn attempt(agent: &AgentContext<'_>, cause: CheckCause, next: &mut Tr
     }
 
     let mut failing_cases = BTreeSet::new();
+    let mut case_digests = BTreeSet::new();
     let mut responses = RememberedResponses::default();
     let mut worst = AttemptResult { result: CheckOutcome::Passed, error: None };
     match &tests {
@@ -123,6 +127,7 @@ pub(super) fn attempt(agent: &AgentContext<'_>, cause: CheckCause, next: &mut Tr
                 let result = judge(cause, metric, measurement, before.attempts);
                 worst = worst.max(AttemptResult { result, error: measurement.error().filter(|it| it.is_of_app()) });
                 failing_cases.extend(measurement.details.failing_cases.iter().cloned());
+                case_digests.extend(measurement.details.case_digests.iter().cloned());
                 responses.update(&measurement.details.responses);
             }
         }
@@ -133,7 +138,7 @@ pub(super) fn attempt(agent: &AgentContext<'_>, cause: CheckCause, next: &mut Tr
     let had_failed = before.has_failed();
     let record = next.state.pods.running.check_mut(cause)?;
     *record = CheckRecord { at: agent.now, ..with_attempt(cause, before, worst) };
-    Some(CheckAttempt { cause, failing_cases, responses, had_failed, has_ended: !record.is_open() })
+    Some(CheckAttempt { cause, failing_cases, case_digests, responses, had_failed, has_ended: !record.is_open() })
 }
 
 /// The measurement of each metric. `None`: some of them are still requested.
@@ -215,7 +220,7 @@ fn judge_first(metric: &Metric, measurement: &Measurement, earlier_attempts: u32
     // One run of the cases is too few samples for a verdict, unless all of them fail.
     let is_met = metric.verdict.is_some() || metric.condition.is_met_by(value);
     match details.cases.as_ref().filter(|cases| !is_met || cases.passed == 0) {
-        None => CheckOutcome::Passed,
+        None => without_failure(metric, measurement),
         Some(_) if earlier_attempts < metric.failure_limit => CheckOutcome::Pending,
         Some(cases) => failure(cases),
     }
@@ -227,14 +232,27 @@ fn judge_repeated(metric: &Metric, measurement: &Measurement) -> CheckOutcome {
         return CheckOutcome::NotRun(format!("{}: {why}", metric.name));
     }
     let Some(cases) = measurement.details.cases.as_ref().filter(|cases| cases.passed < cases.total) else {
-        return CheckOutcome::Passed;
+        return without_failure(metric, measurement);
     };
     let Some(confirmation) = &cases.confirmation else { return CheckOutcome::Passed };
     let why = format!("{}: {}", metric.name, inert(&confirmation.to_string()));
-    if measurement.details.has_unanswered_case || confirmation.fails() || 2 * cases.passed < cases.total {
+    // Without stable, a case fails on both if the last good release has failed it too.
+    let expected = cases.passed + confirmation.count(CaseFinding::FailingOnBoth);
+    if measurement.details.has_unanswered_case || confirmation.fails() || 2 * expected < cases.total {
         CheckOutcome::Failed(why)
+    } else if cases.passed == 0 {
+        CheckOutcome::NotRun(why)
     } else {
         CheckOutcome::Tolerated(why)
+    }
+}
+
+/// Users already get this version, so a test that saw nothing has no release to hold.
+fn without_failure(metric: &Metric, measurement: &Measurement) -> CheckOutcome {
+    let confirmation = measurement.details.cases.as_ref().and_then(|cases| cases.confirmation.as_ref());
+    match confirmation.filter(|it| it.blind.is_some()).and_then(|it| it.hold()) {
+        Some(why) => CheckOutcome::Tolerated(format!("{}: {}", metric.name, inert(&why))),
+        None => CheckOutcome::Passed,
     }
 }
 

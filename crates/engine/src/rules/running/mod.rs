@@ -10,11 +10,13 @@
 //! | `release` | keeps the record of `follow.checkRelease`, with the results of earlier tests |
 //! | `changes` | notices that a part of the release has changed |
 //! | `readiness` | waits for the workloads of the app, and says which of them fail |
+//! | `known_cases` | remembers the cases of the last good release, to tell which ones are new |
 //! | `unguarded` | remembers the cases that stable fails, for a warning |
 
 mod changes;
 mod check;
 pub(super) mod health;
+mod known_cases;
 mod probe;
 pub(crate) mod readiness;
 mod release;
@@ -57,6 +59,7 @@ pub(super) fn run_check(agent: &AgentContext<'_>, next: &mut Transition) {
         open.extend([CheckCause::FirstVersion, CheckCause::Rollback].into_iter().filter(is_open));
     }
     let attempt = schedule::first_of(&open).and_then(|cause| check::attempt(agent, cause, next));
+    known_cases::update(agent, next, attempt.as_ref());
     let ended = attempt.as_ref().filter(|attempt| attempt.has_ended);
     unguarded::update(agent, next, ended.map(|attempt| &attempt.failing_cases));
     if let Some(attempt) = attempt {

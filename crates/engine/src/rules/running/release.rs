@@ -44,8 +44,11 @@ fn open_check(agent: &AgentContext<'_>, check: &mut ReleaseCheck, next: &mut Tra
     let tests = CheckTests::find(agent).ok();
     if has_first_test(agent) {
         let results = agent.world.analysis.measurements.iter();
-        let failures = results.flat_map(|result| result.details.failing_cases.iter().cloned());
+        let failures = results.clone().flat_map(|result| result.details.failing_cases.iter().cloned());
         check.evidence.known_failures = Some(failures.collect());
+        for result in results {
+            check.evidence.responses.update(&result.details.responses);
+        }
         check.test.inputs = tests.map(|tests| tests.inputs(CheckCause::TestsEdited)).unwrap_or_default();
         pass(&next.state, check);
         return None;
@@ -224,19 +227,28 @@ fn note_promotion(agent: &AgentContext<'_>, state: &RolloutState, check: &mut Re
     let has_all_steps = agent.state.active.iter().all(|rollout| rollout.completed_at.len() >= rollout.steps.len());
     let evidence = &mut check.evidence;
     let failures = std::mem::take(&mut evidence.rollout_failures);
-    evidence.responses = std::mem::take(&mut evidence.rollout_responses);
+    let responses = std::mem::take(&mut evidence.rollout_responses);
     evidence.follows_rollback = false;
     if !has_all_steps {
         // A person has promoted this version, so the next run only records what it fails.
         evidence.known_failures = None;
+        evidence.responses = responses;
         if !has_changed_sibling && agent.world.app_error.is_none() && agent.mode.runs_pods() {
             pass(state, check);
             check.test.inputs.clear();
         }
         return;
     }
-    // Both versions use the same workers, so a case that a worker breaks fails on both.
-    if has_changed_sibling && evidence.known_failures.as_ref().is_some_and(|known| !failures.is_subset(known)) {
+    // Both versions use the same workers, so they share what a worker breaks. The check that
+    // follows needs the results of the last good release.
+    let has_new_failure = evidence.known_failures.as_ref().is_some_and(|known| !failures.is_subset(known));
+    let has_waived_loss = waivers::of_stable(agent).iter().any(|tests| !tests.losses.is_empty());
+    let has_shared_loss = agent.mode.runs_pods() && !has_waived_loss && responses.suggest_loss(&evidence.responses);
+    if has_changed_sibling && has_shared_loss {
+        return;
+    }
+    evidence.responses = responses;
+    if has_changed_sibling && has_new_failure {
         return;
     }
     evidence.known_failures = Some(failures);

@@ -1,5 +1,5 @@
-//! Remembers the cases that stable fails. A case that fails on both versions holds no rollout, so
-//! the status warns until a test shows otherwise, or somebody edits the case.
+//! Remembers the cases that stable fails. An unchanged case that fails on both versions holds no
+//! rollout, so the status warns until a test shows otherwise, or somebody edits the case.
 
 use std::collections::{BTreeMap, BTreeSet};
 

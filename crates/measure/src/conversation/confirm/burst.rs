@@ -1,5 +1,5 @@
-//! A burst of errors is one event. Before missing answers, refusals or an error message reject a
-//! candidate, their cases start again after a pause. Pure.
+//! A burst of errors is one event. Before missing answers or an error message reject a candidate,
+//! their cases start again after a pause. Pure.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use super::case_record::CaseRecord;
 use super::ledger::{TryLedger, without_prefix};
 use super::losses::LossStanding;
 use crate::conversation::{PairwiseTask, sum_up_pairs};
-use serin_api::analysis::confirm::{CaseFinding, ExcessMisses};
+use serin_api::analysis::confirm::CaseFinding;
 use serin_base::text::counted;
 
 /// Most faults of a vendor and most windows of a rate limit end within a minute.
@@ -22,13 +22,6 @@ pub enum ErrorBursts {
     Counted,
 }
 
-/// What the measurement holds against the candidate, besides its tries.
-#[derive(Clone, Copy)]
-pub(super) struct OtherFindings<'a> {
-    pub(super) lost_comparison: Option<PairwiseTask<'a>>,
-    pub(super) throttling: Option<ExcessMisses>,
-}
-
 /// The cases that start again.
 pub(super) struct Burst {
     pub(super) numbers: BTreeSet<usize>,
@@ -36,21 +29,19 @@ pub(super) struct Burst {
 }
 
 impl TryLedger {
-    /// Discards the cases with missing answers or refusals, if the candidate fails only because of
-    /// them. It does so once in a measurement.
-    pub(super) fn discard_burst(&mut self, others: OtherFindings<'_>) -> Option<Burst> {
-        let is_hit = |record: &CaseRecord| {
-            let is_throttled = others.throttling.is_some() && record.tries.iter().any(|tried| tried.was_refused);
-            record.may_repeat && (is_throttled || record.tries.iter().any(|tried| !tried.candidate.is_answer()))
-        };
+    /// Discards the cases with missing answers, if the candidate fails only because of them. It
+    /// does so once in a measurement. `lost_comparison` is set if it has lost `pairwise`.
+    pub(super) fn discard_burst(&mut self, lost_comparison: Option<PairwiseTask<'_>>) -> Option<Burst> {
+        let is_hit =
+            |record: &CaseRecord| record.may_repeat && record.tries.iter().any(|tried| !tried.candidate.is_answer());
         let mut with_stock_text = self.with_stock_text();
         with_stock_text.retain(|number| self.records[number].may_repeat);
         let numbers = &self.numbers_where(is_hit) | &with_stock_text;
-        let fails = others.lost_comparison.is_some() || others.throttling.is_some() || self.has_failure();
+        let fails = lost_comparison.is_some() || self.has_failure();
         if self.has_paused || numbers.is_empty() || !fails {
             return None;
         }
-        if others.lost_comparison.is_some_and(|task| self.loses_without(&numbers, task)) {
+        if lost_comparison.is_some_and(|task| self.loses_without(&numbers, task)) {
             return None;
         }
         let discarded = Vec::from_iter(numbers.iter().filter_map(|number| self.records.remove_entry(number)));
@@ -61,9 +52,10 @@ impl TryLedger {
         self.judged.retain(|number, _| !numbers.contains(number));
         self.has_paused = true;
         let cause = match &self.last_error_of_candidate {
-            _ if 2 * with_stock_text.len() > numbers.len() => "gave one text to different messages".to_owned(),
-            Some(error) => format!("gave no answer ({})", without_prefix(error)),
-            None => "refused requests (HTTP status 429 or 503)".to_owned(),
+            Some(error) if 2 * with_stock_text.len() <= numbers.len() => {
+                format!("gave no answer ({})", without_prefix(error))
+            }
+            Some(_) | None => "gave one text to different messages".to_owned(),
         };
         let cases = counted(numbers.len(), "case");
         let message =

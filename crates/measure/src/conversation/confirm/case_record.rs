@@ -51,8 +51,10 @@ pub(super) struct CaseTry {
     pub(super) candidate: TryResult,
     /// `None`: stable was not asked.
     pub(super) stable: Option<TryResult>,
-    /// Whether the candidate has responded with 429 or 503.
+    /// Whether the candidate has responded with 429, 503 or 529.
     pub(super) was_refused: bool,
+    /// Whether an overload has left the candidate without an answer.
+    pub(super) is_overloaded: bool,
     /// Whether an error had `x-should-retry: false`, or the candidate has skipped an approval.
     pub(super) forbids_retry: bool,
     /// Whether the measurement has waited for the end of a burst before.
@@ -75,6 +77,12 @@ impl CaseTry {
 pub(super) struct CaseRecord {
     pub(super) name: String,
     pub(super) is_required: bool,
+    /// See [`TestCase::always_runs`].
+    pub(super) has_assertions: bool,
+    /// See [`TestCase::has_expectation`].
+    pub(super) has_expectation: bool,
+    /// Whether a cache repeats its only miss, so that further tries would prove nothing.
+    pub(super) is_replayed: bool,
     /// `confirm` of the metric. Without it, each miss of the candidate counts.
     metric_confirms: bool,
     /// `confirm` of the case.
@@ -104,6 +112,9 @@ impl CaseRecord {
         Self {
             name,
             is_required: case.is_required,
+            has_assertions: case.always_runs(),
+            has_expectation: case.has_expectation(),
+            is_replayed: false,
             metric_confirms,
             confirms,
             may_repeat: confirms,
@@ -149,7 +160,17 @@ impl CaseRecord {
     }
 
     pub(super) fn has_tries_left(&self) -> bool {
-        self.may_repeat && self.counts().candidate.tries < MAX_TRIES
+        self.may_repeat && !self.is_replayed && self.counts().candidate.tries < MAX_TRIES
+    }
+
+    /// Whether the candidate has passed an assertion that an error message would fail.
+    pub(super) fn has_met_expectation(&self) -> bool {
+        self.has_expectation && self.tries.iter().any(|tried| tried.candidate.is_pass())
+    }
+
+    /// Only a case that must not run again keeps such a try.
+    fn has_met_overload(&self) -> bool {
+        self.tries.iter().any(|tried| tried.is_overloaded)
     }
 
     /// How many of the last tries were silent.
@@ -168,6 +189,9 @@ impl CaseRecord {
 
     /// What the tries show beside stable, in a metric with so many `cases`.
     pub(super) fn finding(&self, cases: usize) -> CaseFinding {
+        if self.has_met_overload() {
+            return CaseFinding::Unanswered;
+        }
         let counts = self.counts();
         let has_passed = counts.candidate.missed() == 0;
         if !self.may_repeat {
@@ -199,6 +223,7 @@ impl CaseRecord {
     /// What the tries show without stable.
     pub(super) fn finding_alone(&self, cases: usize) -> CaseFinding {
         match self.counts().finding_alone(cases) {
+            _ if self.has_met_overload() => CaseFinding::Unanswered,
             CaseFinding::Undecided if self.is_cut_short() => CaseFinding::Unanswered,
             CaseFinding::Undecided if !self.may_repeat => CaseFinding::Failed,
             finding => finding,
@@ -226,9 +251,16 @@ impl CaseRecord {
         (counts_against && is_wrong && !self.is_required).then(|| self.name.clone())
     }
 
-    pub(super) fn to_confirmed(&self, finding: CaseFinding) -> ConfirmedCase {
+    pub(super) fn to_confirmed(&self, finding: CaseFinding, is_new: bool) -> ConfirmedCase {
         let failure = self.failed.as_ref().map(|failed| failed.assertion.clone());
-        ConfirmedCase { name: self.name.clone(), finding, required: self.is_required, tries: self.counts(), failure }
+        ConfirmedCase {
+            name: self.name.clone(),
+            finding,
+            required: self.is_required,
+            is_new,
+            tries: self.counts(),
+            failure,
+        }
     }
 
     /// The quoted miss, with the result of all tries of stable.

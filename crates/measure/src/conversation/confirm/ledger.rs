@@ -5,8 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::ConfirmError;
 use super::case_record::{CaseRecord, CaseTry, TryResult};
-use super::losses::{LossStanding, ResponseRules, SEES_LITTLE};
+use super::history::CaseHistory;
+use super::losses::{LossStanding, ResponseRules};
 use super::lost_cases::FoundLoss;
+use super::replays::AnswerLog;
 use super::response_pair::SuspectedLoss;
 use super::running::EarlierFailures;
 use super::wording::CaseWording;
@@ -44,6 +46,7 @@ pub struct TryLedger {
     stable: StableRole,
     /// Set if the version runs alone.
     earlier: Option<EarlierFailures>,
+    pub(super) history: CaseHistory,
     pub(super) records: BTreeMap<usize, CaseRecord>,
     /// The comparisons of first tries. A case that cannot be graded has one, but no record.
     pub(super) judged: BTreeMap<usize, JudgedPair>,
@@ -53,9 +56,9 @@ pub struct TryLedger {
     serials: BTreeMap<usize, u32>,
     /// Cases that the next attempt starts again.
     pub(super) outdated: BTreeSet<usize>,
-    /// Cases that fail on both versions, and get one more try. They start again if either passes.
-    doubted: BTreeSet<usize>,
     wordings: BTreeMap<usize, CaseWording>,
+    /// Each case with a record has one.
+    pub(super) answer_logs: BTreeMap<usize, AnswerLog>,
     /// Cases for which Serin gets only cached answers.
     cached: BTreeMap<usize, CachedCase>,
     /// Whether the measurement has waited for the end of a burst of errors.
@@ -115,6 +118,15 @@ impl TryLedger {
         self.earlier = Some(earlier);
     }
 
+    pub(crate) fn set_history(&mut self, history: CaseHistory) {
+        self.history = history;
+    }
+
+    /// Whether this run only finds out what the running version fails.
+    pub(super) fn is_recording(&self) -> bool {
+        matches!(self.earlier, Some(EarlierFailures(None)))
+    }
+
     pub(crate) fn unpassed_names(&self) -> BTreeSet<String> {
         let unpassed = self.records.values().filter(|record| !self.finding(record).is_pass());
         unpassed.map(|record| record.name.clone()).collect()
@@ -154,7 +166,6 @@ impl TryLedger {
     pub(super) fn set_cached(&mut self, number: usize, case: CachedCase) {
         self.records.remove(&number);
         self.judged.remove(&number);
-        self.doubted.remove(&number);
         self.wordings.remove(&number);
         self.cached.insert(number, case);
     }
@@ -172,7 +183,7 @@ impl TryLedger {
     }
 
     pub(super) fn untried(&self) -> Vec<usize> {
-        (0..self.total).filter(|number| !self.has_tried(*number) || self.doubted.contains(number)).collect()
+        (0..self.total).filter(|number| !self.has_tried(*number)).collect()
     }
 
     /// The cases whose comparison was discarded, and has to be made again.
@@ -187,7 +198,13 @@ impl TryLedger {
     /// `None`: the case has no try.
     pub fn case(&self, number: usize) -> Option<ConfirmedCase> {
         let record = self.records.get(&number)?;
-        self.lost_case(record).or_else(|| Some(record.to_confirmed(self.finding(record))))
+        let finding = self.finding(record);
+        // `pairwise` leaves out a few questions that both versions refuse, and warns of them.
+        let is_only_question = !record.has_assertions && !self.judged.is_empty();
+        let is_new = finding == CaseFinding::FailingOnBoth
+            && !is_only_question
+            && !self.history.unchanged.contains(&record.name);
+        self.lost_case(record).or_else(|| Some(record.to_confirmed(finding, is_new)))
     }
 
     /// Adds a `result`, which was not graded if `tried` is `None`. See [`CaseRecord::add`].
@@ -208,12 +225,6 @@ impl TryLedger {
             if !tried.candidate.is_answer() {
                 self.last_error_of_candidate = Some(failure.what.clone());
             }
-        }
-        if self.doubted.remove(&number) {
-            if !tried.has_pass() && self.records.contains_key(&number) {
-                return false;
-            }
-            self.records.remove(&number);
         }
         let record = self.records.entry(number).or_insert_with(|| CaseRecord::new(case, self.confirms));
         let is_shown = record.add(tried, result.failed_case(case));
@@ -284,10 +295,11 @@ impl TryLedger {
                 return open.into_iter().take(width).collect();
             }
         }
-        if self.records.values().any(|record| self.is_decisive(record)) || self.lacks_evidence() {
+        if self.records.values().any(|record| self.is_decisive(record)) || self.lacks_answers() {
             return Vec::new();
         }
         let mut open = Vec::from_iter(self.numbers_with(CaseFinding::Undecided));
+        open.retain(|number| !self.records[number].is_replayed);
         let fails = has_lost || self.excess().is_some();
         if open.is_empty() && !fails {
             return self.further_tries(width);
@@ -331,12 +343,11 @@ impl TryLedger {
         self.numbers_where(|record| !is_forbidden(record) && self.finding(record) != CaseFinding::FailingOnBoth)
     }
 
-    /// `throttling` is set if the candidate is throttled more than stable.
-    pub(super) fn confirmation(&self, throttling: Option<ExcessMisses>) -> Confirmation {
+    pub(super) fn confirmation(&self) -> Confirmation {
         // The repeats of a broken case are no second finding.
         let loss = self.found_loss.as_ref().map(|found| found.confirmed.clone());
         let has_cause = loss.is_some() || !self.numbers_with(CaseFinding::Broken).is_empty();
-        let excess = if has_cause { None } else { self.excess().or(throttling) };
+        let excess = if has_cause { None } else { self.excess() };
         let cases = self.records.keys().filter_map(|number| self.case(*number)).collect();
         Confirmation { loss, changes: self.response_changes(), ..Confirmation::new(cases, excess) }
     }
@@ -367,18 +378,25 @@ impl TryLedger {
             self.outdated = unanswered;
             return Err(no_answer(case.failure.as_deref().unwrap_or_default()).in_case(&case.name).into());
         }
-        if !self.lacks_evidence() {
+        if !self.lacks_answers() {
             return Ok(());
         }
         let failing = self.numbers_with(CaseFinding::FailingOnBoth);
-        self.doubted = failing.iter().copied().filter(|number| self.records[number].may_repeat).collect();
-        Err(ConfirmError::from(format!(
-            "too few cases can tell the versions apart, because both fail {} of {}; correct the tests, or wait for \
-             the agent's model to recover; {}",
+        let why = format!(
+            "too few cases can tell the versions apart, because both fail {} of {}, mostly without an answer; \
+             correct the tests, or wait for the agent's model to recover; {}",
             failing.len(),
             counted(self.records.len(), "case"),
             first_of(self, &failing)
-        )))
+        );
+        self.outdated = failing;
+        Err(why.into())
+    }
+
+    /// The error for a candidate that is refused more often than stable. Prepares the next attempt.
+    pub(super) fn lack_capacity(&mut self, throttling: ExcessMisses) -> NoValue {
+        self.outdated = self.numbers_where(|record| record.tries.iter().any(|tried| tried.was_refused));
+        CaseError::overload(&throttling.to_string()).into()
     }
 
     /// The error of a comparison without evidence. Prepares the next attempt.
@@ -441,14 +459,7 @@ impl TryLedger {
         let why = stable_error(self.last_error_of_stable.as_deref());
         let is_down = self.stable == StableRole::Down || self.has_only_candidate_answered();
         let of_stable = is_down.then(|| format!("stable has answered no case: {why}"));
-        let of_texts = self.has_one_text_on_both().then(|| SEES_LITTLE.to_owned());
-        of_stable
-            .iter()
-            .chain(&of_texts)
-            .chain(&self.warnings)
-            .take(MAX_WARNINGS)
-            .map(|warning| inert(warning))
-            .collect()
+        of_stable.iter().chain(&self.warnings).take(MAX_WARNINGS).map(|warning| inert(warning)).collect()
     }
 
     pub(super) fn finding(&self, record: &CaseRecord) -> CaseFinding {
@@ -467,12 +478,11 @@ impl TryLedger {
         finding == CaseFinding::Broken || finding == CaseFinding::Failed && record.is_required
     }
 
-    /// Whether most cases fail on both versions. If all of these are required and have answers, a
-    /// person decides about them instead.
-    fn lacks_evidence(&self) -> bool {
+    /// Whether most cases fail on both versions, and most of these for lack of an answer.
+    fn lacks_answers(&self) -> bool {
         let failing = self.numbers_with(CaseFinding::FailingOnBoth);
-        let is_for_person = |number: &usize| self.records[number].is_required && !self.records[number].is_silent();
-        2 * failing.len() > self.records.len() && !failing.iter().all(is_for_person)
+        let silent = failing.iter().filter(|number| self.records[number].is_silent()).count();
+        2 * failing.len() > self.records.len() && 2 * silent > failing.len()
     }
 
     /// Whether the candidate fails a little everywhere. Without `confirm`, the condition says how
@@ -491,7 +501,7 @@ impl TryLedger {
     fn totals(&self) -> TotalTries {
         let mut totals = TotalTries::default();
         for (index, tried) in self.records.values().flat_map(|record| record.tries.iter().enumerate()) {
-            let Some(stable) = tried.stable else { continue };
+            let Some(stable) = tried.stable.filter(|_| !tried.is_overloaded) else { continue };
             // A pause discards the missing answers, so the others before it would mislead.
             if tried.follows_pause == self.has_paused {
                 totals.answers.add(tried.candidate.is_answer(), stable.is_answer());

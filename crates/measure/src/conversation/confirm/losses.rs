@@ -30,15 +30,13 @@ const CASES_PER_FENCE: usize = 20;
 /// How many further losses a waiver covers.
 const MAX_OTHERS: usize = 16;
 
-pub(super) const SEES_LITTLE: &str = "both versions give one text to most messages, so `compareResponses` sees little; check the model, or add real questions";
-
 /// What `compareResponses` needs besides the tries.
 #[derive(Clone, Default)]
 pub struct ResponseRules {
     pub(crate) waived: BTreeSet<Loss>,
     /// The only parts whose loss counts. `None`: all do.
     pub(crate) kept_parts: Option<BTreeSet<ResponsePart>>,
-    /// In place, they take the place of stable.
+    /// For a version that runs alone, they take the place of stable.
     pub(crate) remembered: Option<RememberedResponses>,
 }
 
@@ -117,7 +115,7 @@ impl TryLedger {
         let all = Vec::from_iter(self.records.values().flat_map(|record| &record.responses));
         let tools = BTreeSet::from_iter(all.iter().flat_map(|pair| pair.unapproved_tools()));
         let mut suspected = Vec::from_iter(tools.into_iter().map(|it| SuspectedLoss::new(Loss::Approval(it.clone()))));
-        suspected.extend(one_text(&first));
+        suspected.extend(self.one_text(&first));
         suspected.extend(cut_off(&first));
         suspected.extend(lost_parts(&first, &all));
         suspected.retain(|it| match (&it.loss, &rules.kept_parts) {
@@ -171,9 +169,15 @@ impl TryLedger {
         self.numbers_where(|record| !own_texts(record).is_disjoint(&stock))
     }
 
-    pub(super) fn has_one_text_on_both(&self) -> bool {
-        let first = self.first_responses();
-        majority_text(&first).is_some() && one_text(&first).is_none()
+    fn one_text(&self, first: &[&ResponsePair]) -> Option<SuspectedLoss> {
+        let own = majority_text(first)?;
+        let mut stock_texts = canned_texts(&Vec::from_iter(first.iter().flat_map(|pair| &pair.stable)));
+        stock_texts.insert(own);
+        // A narrow assistant has few answers of its own. It may lose one, but not all of them.
+        let has_own_answer = first.iter().any(|pair| !pair.candidate.has_text_in(&stock_texts));
+        let needed = if has_own_answer || self.has_met_expectation() { MIN_CASES } else { 1 };
+        let suspected = SuspectedLoss { loss: Loss::OneText, stock_texts };
+        (first.iter().filter(|pair| suspected.shows_in(pair)).count() >= needed).then_some(suspected)
     }
 
     pub(super) fn response_changes(&self) -> Option<ResponseChanges> {
@@ -184,12 +188,19 @@ impl TryLedger {
         Some(if self.is_remembered() { changes.without_stable_profile() } else { changes })
     }
 
-    /// What a later release in place is compared with. `ids` has the ID of each case.
+    /// What a later release is compared with. `ids` has the ID of each case.
     pub(crate) fn responses_to_remember(&self, ids: &[String]) -> RememberedResponses {
+        // The responses of an outage must not replace those of a working app.
+        if self.sees_one_text() {
+            return RememberedResponses::default();
+        }
+        // A later check has no second version, and must find the same stock texts.
+        let as_if_alone =
+            |pair: &ResponsePair| VersionResponse { text: pair.candidate.text_alone.clone(), ..pair.candidate.clone() };
         let first = BTreeMap::from_iter(
-            self.records.iter().filter_map(|(number, record)| Some((*number, &record.responses.first()?.candidate))),
+            self.records.iter().filter_map(|(number, record)| Some((*number, as_if_alone(record.responses.first()?)))),
         );
-        let stock = canned_texts(&Vec::from_iter(first.values().copied()));
+        let stock = canned_texts(&Vec::from_iter(first.values()));
         let mut remembered = RememberedResponses::default();
         for (number, response) in first {
             let mut traits = response.traits.clone();
@@ -237,14 +248,6 @@ fn canned_texts(responses: &[&VersionResponse]) -> BTreeSet<TextDigest> {
     let mut texts = frequent(responses.iter().filter_map(|response| response.long_text()), MIN_CASES);
     texts.extend(frequent(responses.iter().flat_map(|response| &response.text), most_of(responses.len())));
     texts
-}
-
-fn one_text(first: &[&ResponsePair]) -> Option<SuspectedLoss> {
-    let own = majority_text(first)?;
-    let mut stock_texts = canned_texts(&Vec::from_iter(first.iter().flat_map(|pair| &pair.stable)));
-    stock_texts.insert(own);
-    let suspected = SuspectedLoss { loss: Loss::OneText, stock_texts };
-    (first.iter().filter(|pair| suspected.shows_in(pair)).count() >= MIN_CASES).then_some(suspected)
 }
 
 /// If both versions reach their limit, chance decides in which cases.

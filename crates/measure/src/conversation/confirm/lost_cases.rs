@@ -5,6 +5,7 @@ use super::ledger::{TryLedger, no_answer};
 use super::losses::{LossStanding, ResponseRules};
 use super::response_pair::{ResponsePair, SuspectedLoss};
 use crate::conversation::CaseResult;
+use crate::conversation::case_error::CaseError;
 use crate::no_value::NoValue;
 use serin_api::analysis::confirm::CaseFinding;
 use serin_api::analysis::conversation::TestCase;
@@ -45,10 +46,17 @@ impl TryLedger {
     /// Decides about the losses, after the repeats.
     ///
     /// # Errors
-    /// If a version that runs alone gives one text. No second version tells that from an outage.
+    /// If the one text of a version names an overload, or if that version runs alone. No second
+    /// version then tells the text from an outage.
     pub(super) fn settle_losses(&mut self) -> Result<(), NoValue> {
         self.found_loss = None;
         let LossStanding::Confirmed(suspected) = self.loss_standing() else { return Ok(()) };
+        let first = Vec::from_iter(self.records.values().filter_map(|record| record.responses.first()));
+        let with_overload = first.iter().filter(|pair| pair.candidate.names_overload).count();
+        if suspected.loss == Loss::OneText && 2 * with_overload > first.len() {
+            self.outdated = self.records.keys().copied().collect();
+            return Err(CaseError::overload("it says so in most answers").into());
+        }
         if suspected.loss == Loss::OneText && !self.is_compared() {
             self.outdated = self.records.keys().copied().collect();
             return Err(no_answer(&format!("it {}, which can be an error message", suspected.loss)));
@@ -65,6 +73,7 @@ impl TryLedger {
             name: record.name.clone(),
             finding: CaseFinding::Broken,
             required: record.is_required,
+            is_new: false,
             tries: self.counts_of_case(suspected, record),
             failure: Some(suspected.loss.to_string()),
         })

@@ -5,20 +5,25 @@
 //! |---|---|
 //! | `tries` | sends the tries of one case |
 //! | `wording` | when repeats need a variation, to get past a cache |
+//! | `replays` | finds a cache that ignores the variation |
 //! | `case_record` | what the tries of one case show |
 //! | `ledger` | which cases run next, and what all tries add up to |
 //! | `response_pair`, `losses`, `lost_cases` | `compareResponses`: one try, all tries, and the result |
+//! | `blindness`, `history` | whether the tries have seen the app work, and what the last good release did |
 //! | `burst` | when missing answers get a second chance |
 //! | `load` | how many cases run at the same time |
 //! | `running` | the findings about a version that runs alone |
 //! | `sampling` | the samples of a `verdict`, after the repeats |
 
+mod blindness;
 mod burst;
 mod case_record;
+mod history;
 mod ledger;
 mod load;
 mod losses;
 mod lost_cases;
+mod replays;
 mod response_pair;
 mod running;
 mod sampling;
@@ -37,7 +42,7 @@ use crate::no_value::NoValue;
 use crate::{Observation, Places};
 pub use burst::ErrorBursts;
 pub use burst::OUTAGE_WAIT;
-use burst::OtherFindings;
+pub(crate) use history::CaseHistory;
 pub(crate) use ledger::TryLedger;
 pub(crate) use load::LoadLimit;
 pub use losses::ResponseRules;
@@ -93,6 +98,15 @@ pub struct ConfirmedRun<'a> {
 impl ConfirmedRun<'_> {
     /// Runs the tries that earlier attempts have left, and sums up all of them.
     pub async fn measure(&self) -> Result<Observation, ConfirmError> {
+        let observed = self.attempt().await;
+        // The refusals of this attempt must not outlast their overload.
+        if matches!(&observed, Err(ConfirmError::Other(why)) if why.is_overload()) {
+            self.finished.log.refusals.note_pause();
+        }
+        observed
+    }
+
+    async fn attempt(&self) -> Result<Observation, ConfirmError> {
         let log = &self.finished.log;
         let mut warnings = self.runner.prepare(log).await?;
         self.ledger().begin_attempt(self.cases.len(), self.confirms, self.runner.stable.is_some());
@@ -114,27 +128,24 @@ impl ConfirmedRun<'_> {
         if !self.confirms && self.verdict.is_some_and(|rule| rule.comparison.is_some()) {
             self.ledger().check_shared_misses()?;
         }
+        self.ledger().check_shared_text()?;
 
-        // 2. The repeats. A crash interrupts all running cases, so after one they run alone.
-        loop {
-            let width = if log.listeners.has_crash() { 1 } else { self.width() };
-            let round = self.ledger().next_repeats(width, has_lost);
-            if round.is_empty() {
-                break;
-            }
-            self.for_each(round, |number| self.try_case(number, Comparison::OfAll)).await?;
-        }
+        // 2. The repeats.
+        self.repeat(has_lost).await?;
 
         // 3. The result. Only a pass needs further evidence.
-        let lost_comparison = self.runner.pairwise().filter(|_| has_lost);
-        self.pause_after_burst(OtherFindings { lost_comparison, throttling: log.refusals.excess() })?;
+        self.pause_after_burst(self.runner.pairwise().filter(|_| has_lost))?;
         self.ledger().settle_losses()?;
-        let confirmation = self.ledger().confirmation(log.refusals.excess());
+        let mut confirmation = self.ledger().confirmation();
         // The judge's opinion of an apology would distract from the cause.
         let is_explained = confirmation.loss.as_ref().is_some_and(|confirmed| confirmed.loss == Loss::OneText);
         let fails = has_lost || confirmation.fails() && !self.ledger().needs_stable(self.is_stable_optional);
         if !fails {
             self.ledger().check_caches()?;
+            self.ledger().check_replays()?;
+            if let Some(throttling) = log.refusals.excess().filter(|_| !self.is_stable_optional) {
+                return Err(self.ledger().lack_capacity(throttling).into());
+            }
         }
         let pairwise = match compared {
             Err(missing) if !fails => return Err(self.ledger().lack_pairs(&missing)),
@@ -142,6 +153,7 @@ impl ConfirmedRun<'_> {
         };
         if !fails {
             self.ledger().check_evidence(self.is_stable_optional)?;
+            confirmation.blind = self.ledger().blindness(pairwise.is_some());
         }
         let mut observed = self.ledger().observation(confirmation)?;
         observed.details.pairwise = pairwise.filter(|_| !is_explained);
@@ -156,6 +168,24 @@ impl ConfirmedRun<'_> {
         warnings.extend(refusal_warning(&self.ledger().pairs()));
         observed.measured.warnings.splice(..0, warnings.iter().map(|warning| inert(warning)));
         Ok(observed)
+    }
+
+    /// Repeats cases until their tries decide, and no cache explains a failure.
+    async fn repeat(&self, has_lost: bool) -> Result<(), NoValue> {
+        loop {
+            // A crash interrupts all running cases, so after one they run alone.
+            let width = if self.finished.log.listeners.has_crash() { 1 } else { self.width() };
+            let round = self.ledger().next_repeats(width, has_lost);
+            if !round.is_empty() {
+                self.for_each(round, |number| self.try_case(number, Comparison::OfAll)).await?;
+                continue;
+            }
+            let controls = self.ledger().controls();
+            self.for_each(controls, |number| self.send_control(number)).await?;
+            if !self.ledger().drop_replays() {
+                return Ok(());
+            }
+        }
     }
 
     fn ledger(&self) -> MutexGuard<'_, TryLedger> {
@@ -181,12 +211,11 @@ impl ConfirmedRun<'_> {
     }
 
     /// Ends the attempt if an outage could be the only reason to reject the candidate.
-    fn pause_after_burst(&self, others: OtherFindings<'_>) -> Result<(), ConfirmError> {
+    fn pause_after_burst(&self, lost_comparison: Option<PairwiseTask<'_>>) -> Result<(), ConfirmError> {
         if self.bursts == ErrorBursts::Counted || self.ledger().needs_stable(self.is_stable_optional) {
             return Ok(());
         }
-        let Some(burst) = self.ledger().discard_burst(others) else { return Ok(()) };
-        self.finished.log.refusals.note_pause();
+        let Some(burst) = self.ledger().discard_burst(lost_comparison) else { return Ok(()) };
         for number in burst.numbers {
             self.finished.missed.forget(number);
         }

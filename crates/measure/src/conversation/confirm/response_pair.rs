@@ -2,20 +2,29 @@
 
 use std::collections::BTreeSet;
 
-use crate::conversation::CaseResult;
 use crate::conversation::text_traits::{TextDigest, ends_within_sentence, traits_of};
+use crate::conversation::throttling::names_overload;
+use crate::conversation::{CaseResult, is_echo};
 use serin_api::analysis::conversation::{Answer, TestCase};
 use serin_api::analysis::responses::{Loss, ResponseTraits};
 
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub(super) struct VersionResponse {
     pub(super) traits: ResponseTraits,
     pub(super) text: Option<TextDigest>,
+    /// The same as without a second version, which tells facts from request IDs.
+    pub(super) text_alone: Option<TextDigest>,
     pub(super) is_unfinished: bool,
+    /// See [`is_echo`].
+    pub(super) is_echo: bool,
+    /// Whether its text speaks of an overload or a rate limit.
+    pub(super) names_overload: bool,
 }
 
 #[derive(Clone)]
 pub(super) struct ResponsePair {
+    /// The last message of the case.
+    pub(super) message: String,
     pub(super) candidate: VersionResponse,
     /// In place, that of the last good release. `None`: stable has not answered.
     pub(super) stable: Option<VersionResponse>,
@@ -56,13 +65,17 @@ impl ResponsePair {
         let response = |own: &[Answer], other: &[Answer]| VersionResponse {
             traits: traits_of(own),
             text: TextDigest::of(own, message, other),
+            text_alone: TextDigest::of(own, message, &[]),
             is_unfinished: ends_within_sentence(own),
+            is_echo: is_echo(own, message),
+            names_overload: own.last().is_some_and(|answer| names_overload(&answer.text)),
         };
         let of_candidate = &result.candidate.answers;
         let of_stable = result.stable_attempt().filter(|attempt| attempt.is_answered()).map(|it| &it.answers[..]);
         let remembered =
-            remembered.map(|traits| VersionResponse { traits: traits.clone(), text: None, is_unfinished: false });
+            remembered.map(|traits| VersionResponse { traits: traits.clone(), ..VersionResponse::default() });
         let pair = Self {
+            message: message.clone(),
             candidate: response(of_candidate, of_stable.unwrap_or_default()),
             stable: of_stable.map(|answers| response(answers, of_candidate)).or(remembered),
             may_be_cached: false,

@@ -2,9 +2,11 @@
 //! that no later one has to confirm the cases again.
 
 use super::ConfirmedRun;
+use super::ledger::without_prefix;
 use super::wording::Wording;
 use crate::conversation::batch::draw;
 use crate::conversation::cache_marks::STILL_CACHED;
+use crate::conversation::case_error::CaseError;
 use crate::conversation::{CaseResult, CaseRunner, Comparison};
 use crate::no_value::NoValue;
 use serin_api::VerdictRule;
@@ -61,7 +63,12 @@ impl ConfirmedRun<'_> {
         let runner = CaseRunner { comparison, ..self.runner };
         let id = format!("{}-sample-{number}", self.id);
         let run = async |id: &str, case: &TestCase| {
-            runner.run(id, case, &self.finished.log).await.map_err(|error| error.in_case(&case.name))
+            let log = &self.finished.log;
+            let result = runner.run(id, case, log).await.map_err(|error| error.in_case(&case.name))?;
+            match result.candidate.overload(log.refusals.get(id, AgentSide::Candidate).unwrap_or_default()) {
+                Some(why) => Err(NoValue::from(CaseError::overload(without_prefix(why))).in_case(&case.name)),
+                None => Ok(result),
+            }
         };
         // Without a comparison, stable is asked only after a miss, and its answer is no sample.
         let is_cached = |result: &CaseResult| {

@@ -7,18 +7,22 @@ use tokio::time::sleep;
 
 use super::ConfirmedRun;
 use super::case_record::{CaseTry, TryResult};
-use super::ledger::CachedCase;
+use super::ledger::{CachedCase, without_prefix};
 use super::load::LoadSample;
 use super::response_pair::{ResponsePair, SuspectedLoss};
 use super::wording::{VariationTrial, Wording};
 use crate::conversation::cache_marks::SEEN_CACHE;
+use crate::conversation::case_error::CaseError;
 use crate::conversation::runner::{TryKind, TurnFailure};
-use crate::conversation::throttling::{LastResponse, RequestCounts, names_rate_limit};
+use crate::conversation::throttling::{FinalRefusal, LastResponse, RequestCounts, names_rate_limit};
 use crate::conversation::{CaseAttempt, CaseResult, CaseRunner, Comparison, JudgedPair};
 use crate::no_value::NoValue;
 use serin_api::analysis::conversation::TestCase;
 use serin_base::text::without_controls;
 use serin_workload::AgentSide;
+
+/// So many tries of a case in a row may meet an overload, before the attempt ends.
+const MAX_OVERLOADS: usize = 3;
 
 /// A try that does not count yet.
 #[derive(Clone)]
@@ -27,6 +31,8 @@ struct SentTry {
     result: CaseResult,
     responses: Option<ResponsePair>,
     is_varied: bool,
+    /// The refusal that has ended the conversation with the candidate.
+    refusal: Option<FinalRefusal>,
 }
 
 impl SentTry {
@@ -62,6 +68,7 @@ impl ConfirmedRun<'_> {
         let case = &self.cases[number];
         let mut trial = VariationTrial::default();
         let mut on_trial = Vec::new();
+        let mut overloads = 0;
         loop {
             let wording = self.ledger().wording(number).next;
             let varied = match wording {
@@ -69,6 +76,10 @@ impl ConfirmedRun<'_> {
                 Wording::OnTrial(_) | Wording::Varied => Some(case.varied()),
             };
             let mut sent = self.send(number, varied.as_ref().unwrap_or(case), comparison).await?;
+            overloads = if sent.tried.is_overloaded { overloads + 1 } else { 0 };
+            if sent.tried.is_overloaded && self.resends_after_overload(case, &mut sent, overloads)? {
+                continue;
+            }
             let graded = sent.clone().graded_by(self.ledger().repeated_loss.as_ref());
             let may_resend = self.may_repeat(case) && !sent.tried.forbids_retry;
             let cached_side = self.unusable_side(number, &sent, may_resend);
@@ -95,6 +106,32 @@ impl ConfirmedRun<'_> {
                 return on_trial.into_iter().take(room).try_for_each(|sent| self.count(number, sent));
             }
         }
+    }
+
+    /// Whether to replace a try that is the last of so many `overloads`. Otherwise it leaves the
+    /// case unanswered.
+    ///
+    /// # Errors
+    /// If a later attempt has to run the case.
+    fn resends_after_overload(&self, case: &TestCase, sent: &mut SentTry, overloads: usize) -> Result<bool, NoValue> {
+        let may_have_acted = !self.confirms && sent.refusal == Some(FinalRefusal::AfterWork);
+        if !case.may_repeat() || sent.tried.forbids_retry || may_have_acted {
+            sent.result.judged = sent.result.judged.take().map(|_| JudgedPair::unanswered(case));
+            return Ok(false);
+        }
+        // A declined request has already been repeated.
+        if self.confirms && sent.refusal != Some(FinalRefusal::Declined) && overloads < MAX_OVERLOADS {
+            return Ok(true);
+        }
+        let why = sent.result.candidate.failure.as_ref().map_or("", |failure| &failure.what);
+        Err(CaseError::overload(without_prefix(why)).into())
+    }
+
+    /// Sends a variation of a passed case, only to see whether the answer is the same.
+    pub(super) async fn send_control(&self, number: usize) -> Result<(), NoValue> {
+        let case = &self.cases[number];
+        self.send(number, &case.varied(), Comparison::OfAll).await.map_err(|error| error.in_case(&case.name))?;
+        Ok(())
     }
 
     /// The version whose cached answer keeps a try from counting. For a case that runs again, that
@@ -141,10 +178,15 @@ impl ConfirmedRun<'_> {
             return Err(format!("stable: {why}").into());
         }
         let stable = result.stable.as_ref().zip(of_stable);
+        // If stable has no answer either, the try is fair. `check_outage` limits such tries.
+        let is_shared = is_compared && result.stable.is_some() && !result.has_stable_answer();
+        let is_repeatable = self.may_repeat(case) && !forbids_retry;
+        let is_overloaded = result.candidate.overload(of_candidate).is_some() && !(is_shared && is_repeatable);
         let tried = CaseTry {
             candidate: TryResult::of(Some(&result.candidate), of_candidate),
             stable: stable.map(|(attempt, counts)| TryResult::of(attempt.as_ref().ok(), counts)),
             was_refused: of_candidate.refused > 0,
+            is_overloaded,
             forbids_retry,
             follows_pause: self.ledger().has_paused,
         };
@@ -158,10 +200,12 @@ impl ConfirmedRun<'_> {
             sleep(wait).await;
         }
         let is_varied = case.turns.iter().any(|turn| turn.is_varied);
-        Ok(SentTry { tried, result, responses, is_varied })
+        self.ledger().answer_logs.entry(number).or_default().add(&result, is_varied);
+        Ok(SentTry { tried, result, responses, is_varied, refusal: of_candidate.refusal })
     }
 
-    fn count(&self, number: usize, SentTry { tried, result, responses, is_varied }: SentTry) -> Result<(), NoValue> {
+    fn count(&self, number: usize, sent: SentTry) -> Result<(), NoValue> {
+        let SentTry { tried, result, responses, is_varied, .. } = sent;
         let case = &self.cases[number];
         if is_varied && tried.candidate.is_pass() && self.ledger().wording(number).needs_variation_to_pass() {
             self.ledger().warn(&format!(

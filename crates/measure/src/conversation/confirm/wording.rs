@@ -4,7 +4,7 @@
 //! start a [`VariationTrial`], whose tries count once the variation has proved harmless.
 //!
 //! A silent cache also looks like an app that fails only for the exact message, so such a case is
-//! flaky. A semantic cache ignores the variation, and can make one failure look like a broken case.
+//! flaky. A semantic cache ignores the variation, and `replays` looks for it.
 
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
