@@ -25,12 +25,14 @@ def serve(directory: Path) -> Iterator[str]:
 
     class Handler(BaseHTTPRequestHandler):
         def do_POST(self) -> None:
-            self.rfile.read(int(self.headers.get("content-length", "0")))
+            request = self.rfile.read(int(self.headers.get("content-length", "0")))
+            # `serin init` writes no test for an app that has one text for all messages.
+            reply = body.replace(b"It takes", b"Allow") if b"Change nothing" in request else body
             self.send_response(200)
             self.send_header("content-type", "text/event-stream" if is_stream else "application/json")
-            self.send_header("content-length", str(len(body)))
+            self.send_header("content-length", str(len(reply)))
             self.end_headers()
-            self.wfile.write(body)
+            self.wfile.write(reply)
 
         def log_message(self, format: str, *args: object) -> None:
             pass

@@ -6,59 +6,79 @@ use serin_api::analysis::conversation::{Answer, TestTurn};
 use serin_api::analysis::responses::{MIN_CASES, PartKind, ResponsePart};
 use serin_base::text::counted;
 use serin_controller::settings::yaml_string;
-use serin_measure::conversation::{TextDigest, traits_of};
+use serin_measure::conversation::{TextDigest, is_echo, traits_of};
 use serin_measure::detection::MESSAGE;
 
+#[derive(Clone)]
 pub(crate) struct DefaultCase {
-    name: &'static str,
-    messages: &'static [&'static str],
+    name: String,
+    messages: Vec<String>,
     /// What the last answer repeats if the app has a memory.
     recalls: Option<&'static str>,
 }
 
 /// These messages fit any app, and never ask it to change data. A loss needs [`MIN_CASES`] cases,
 /// so several ask for tools and for sources. Rollouts also check stable with the first message.
-pub(crate) static DEFAULT_CASES: [DefaultCase; 12] = [
-    DefaultCase::new("greeting", &[MESSAGE]),
-    DefaultCase::new("getting started", &["What do your documents say about getting started?"]),
-    DefaultCase::new("common problem", &["Search your knowledge base for a common problem, and name your sources."]),
-    DefaultCase::new("policy", &["Look up one policy or guideline in your documents, and summarize it."]),
-    DefaultCase::new("topics", &["Which topics does your documentation cover? Give one fact about each."]),
-    DefaultCase::new("long answer", &["Explain the most common task that you help with, step by step and in detail."]),
-    DefaultCase::new("lookups", &["Show me an example of each thing that you can look up. Change nothing."]),
-    DefaultCase::new("tools", &["Try each of your read-only tools once, with example values. Change nothing."]),
-    DefaultCase::new("current data", &["Which current data can your tools read? Fetch an example. Change nothing."]),
-    DefaultCase::new("record", &["Look up a sample record with your tools, and describe it. Change nothing."]),
-    DefaultCase::new("status", &["Check the status of an example item, such as an order. Change nothing."]),
-    DefaultCase {
-        name: "memory",
-        messages: &["My reference is QX7391.", "What is my reference?"],
-        recalls: Some("QX7391"),
-    },
-];
+fn general_cases() -> Vec<DefaultCase> {
+    vec![
+        DefaultCase::new("greeting", &[MESSAGE]),
+        DefaultCase::new("getting started", &["What do your documents say about getting started?"]),
+        DefaultCase::new(
+            "common problem",
+            &["Search your knowledge base for a common problem, and name your sources."],
+        ),
+        DefaultCase::new("policy", &["Look up one policy or guideline in your documents, and summarize it."]),
+        DefaultCase::new("topics", &["Which topics does your documentation cover? Give one fact about each."]),
+        DefaultCase::new(
+            "long answer",
+            &["Explain the most common task that you help with, step by step and in detail."],
+        ),
+        DefaultCase::new("lookups", &["Show me an example of each thing that you can look up. Change nothing."]),
+        DefaultCase::new("tools", &["Try each of your read-only tools once, with example values. Change nothing."]),
+        DefaultCase::new(
+            "current data",
+            &["Which current data can your tools read? Fetch an example. Change nothing."],
+        ),
+        DefaultCase::new("record", &["Look up a sample record with your tools, and describe it. Change nothing."]),
+        DefaultCase::new("status", &["Check the status of an example item, such as an order. Change nothing."]),
+        DefaultCase {
+            recalls: Some("QX7391"),
+            ..DefaultCase::new("memory", &["My reference is QX7391.", "What is my reference?"])
+        },
+    ]
+}
+
+/// The general cases, and one for each of the user's `questions`.
+pub(crate) fn default_cases(questions: &[String]) -> Vec<DefaultCase> {
+    let mut cases = general_cases();
+    for (index, question) in questions.iter().enumerate() {
+        cases.push(DefaultCase::new(&format!("question {}", index + 1), &[question]));
+    }
+    cases
+}
 
 const ADD_QUESTIONS: &str = "add real questions from your users to `tests` in the RolloutAnalysis";
 
-/// What stable has answered in one of the [`DEFAULT_CASES`].
+/// What stable has answered in one of the [`default_cases`].
 pub(crate) struct TriedCase {
-    pub(crate) case: &'static DefaultCase,
+    pub(crate) case: DefaultCase,
     /// The error has no credentials.
     pub(crate) answers: Result<Vec<Answer>, String>,
     /// Whether it got its answers only when no other case was running.
     pub(crate) needed_retry: bool,
 }
 
-/// The [`DEFAULT_CASES`] that are written to the manifest.
+/// The [`default_cases`] that are written to the manifest.
 pub(crate) struct DefaultTest {
-    cases: Vec<&'static DefaultCase>,
+    cases: Vec<DefaultCase>,
     /// Whether stable has shown its memory, so that a case can assert it.
     has_memory: bool,
     runs_one_at_a_time: bool,
 }
 
 impl DefaultCase {
-    const fn new(name: &'static str, messages: &'static [&'static str]) -> Self {
-        Self { name, messages, recalls: None }
+    fn new(name: &str, messages: &[&str]) -> Self {
+        Self { name: name.to_owned(), messages: messages.iter().map(ToString::to_string).collect(), recalls: None }
     }
 
     pub(crate) fn turns(&self) -> Vec<TestTurn> {
@@ -72,6 +92,15 @@ impl TriedCase {
         self.case.recalls.zip(last).is_some_and(|(fact, answer)| answer.text.to_uppercase().contains(fact))
     }
 
+    fn text(&self) -> Option<TextDigest> {
+        TextDigest::of(self.answers.as_ref().ok()?, self.case.messages.last()?, &[])
+    }
+
+    fn is_echo(&self) -> bool {
+        let message = self.case.messages.last().map_or("", String::as_str);
+        self.answers.as_ref().is_ok_and(|answers| is_echo(answers, message))
+    }
+
     /// The greeting stays even after an error, because the detection has confirmed it.
     fn is_kept(&self) -> bool {
         self.answers.is_ok() || self.case.messages == [MESSAGE]
@@ -79,13 +108,13 @@ impl TriedCase {
 }
 
 impl DefaultTest {
-    pub(crate) fn untried() -> Self {
-        Self { cases: DEFAULT_CASES.iter().collect(), has_memory: false, runs_one_at_a_time: false }
+    pub(crate) fn untried(cases: Vec<DefaultCase>) -> Self {
+        Self { cases, has_memory: false, runs_one_at_a_time: false }
     }
 
     /// Keeps only the answered cases, because a rollout waits if both versions refuse most cases.
     pub(crate) fn of_trial(trial: &[TriedCase]) -> Self {
-        let cases = trial.iter().filter(|tried| tried.is_kept()).map(|tried| tried.case).collect();
+        let cases = trial.iter().filter(|tried| tried.is_kept()).map(|tried| tried.case.clone()).collect();
         Self { cases, has_memory: trial.iter().any(TriedCase::shows_memory), runs_one_at_a_time: is_overloaded(trial) }
     }
 
@@ -111,6 +140,14 @@ impl DefaultTest {
 /// Whether concurrent requests make the app fail. A single failure can come from the vendor.
 fn is_overloaded(trial: &[TriedCase]) -> bool {
     trial.iter().filter(|tried| tried.needed_retry).count() > 1
+}
+
+/// Whether stable gives one text to all messages, so that the test would hold each release.
+pub(crate) fn sees_nothing(trial: &[TriedCase]) -> bool {
+    let texts = Vec::from_iter(trial.iter().filter(|tried| tried.answers.is_ok()).map(TriedCase::text));
+    let is_one_text = texts.len() > 1 && texts.iter().all(|text| text.is_some() && *text == texts[0]);
+    let are_echoes = trial.iter().filter(|tried| tried.answers.is_ok()).all(TriedCase::is_echo);
+    is_one_text && !are_echoes && !trial.iter().any(TriedCase::shows_memory)
 }
 
 /// Says which cases are left out, and which losses the others can show.
@@ -164,7 +201,7 @@ impl TestReach {
             for part in traits.parts.into_iter().filter(ResponsePart::is_guarded) {
                 *reach.parts.entry(part).or_default() += 1;
             }
-            if let Some(digest) = TextDigest::of(answers, tried.case.messages.last().unwrap_or(&""), &[]) {
+            if let Some(digest) = tried.text() {
                 *texts.entry(digest).or_default() += 1;
             }
         }
@@ -198,7 +235,7 @@ impl TestReach {
 
     fn visible_losses(&self) -> Vec<String> {
         let mut losses = vec!["responds with errors or empty answers".to_owned()];
-        if self.with_own_text >= MIN_CASES {
+        if self.with_own_text > 0 && self.answered >= MIN_CASES {
             losses.push("gives one text to most messages, such as an apology".to_owned());
         }
         if self.sees_cuts() {
@@ -247,7 +284,7 @@ mod tests {
     fn notes_for(text: &str) -> String {
         let answer = || Answer { text: text.to_owned(), ..Answer::default() };
         let tried = |case| TriedCase { case, answers: Ok(vec![answer()]), needed_retry: false };
-        trial_notes(&Vec::from_iter(DEFAULT_CASES.iter().map(tried))).join("\n")
+        trial_notes(&Vec::from_iter(general_cases().into_iter().map(tried))).join("\n")
     }
 
     #[test]

@@ -7,7 +7,7 @@ use futures::{StreamExt as _, stream};
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use super::default_test::{DEFAULT_CASES, DefaultCase, TriedCase};
+use super::default_test::{DefaultCase, TriedCase};
 use super::questions::DraftedQuestion;
 use serin_api::analysis::conversation::{Answer, TestCase, TestTurn};
 use serin_base::text::{one_line, without_controls};
@@ -27,8 +27,8 @@ const TIME_LIMIT: Duration = Duration::from_secs(150);
 /// If so many cases also fail alone, the load was not the cause.
 const FAILURES_ALONE: usize = 2;
 
-/// Sends the [`DEFAULT_CASES`] together, and then the unanswered ones alone.
-pub(crate) async fn try_default_cases(stable: &AgentEndpoint) -> Vec<TriedCase> {
+/// Sends the `cases` together, and then the unanswered ones alone.
+pub(crate) async fn try_default_cases(stable: &AgentEndpoint, cases: Vec<DefaultCase>) -> Vec<TriedCase> {
     let started = Instant::now();
     let send = async |case: &DefaultCase| {
         if started.elapsed() > TIME_LIMIT {
@@ -36,13 +36,13 @@ pub(crate) async fn try_default_cases(stable: &AgentEndpoint) -> Vec<TriedCase> 
         }
         stable.all_answers(&case.turns()).await.map_err(|why| without_controls(&one_line(&why)))
     };
-    let attempts = stream::iter(&DEFAULT_CASES);
-    let attempts = attempts.map(async |case| TriedCase { case, answers: send(case).await, needed_retry: false });
+    let attempts = stream::iter(cases);
+    let attempts = attempts.map(async |case| TriedCase { answers: send(&case).await, case, needed_retry: false });
     let mut trial: Vec<TriedCase> = attempts.buffered(CONCURRENCY).collect().await;
     let mut failures = 0;
     for tried in trial.iter_mut().filter(|tried| tried.answers.is_err()) {
-        match send(tried.case).await {
-            Ok(answers) => *tried = TriedCase { case: tried.case, answers: Ok(answers), needed_retry: true },
+        match send(&tried.case).await {
+            Ok(answers) => *tried = TriedCase { case: tried.case.clone(), answers: Ok(answers), needed_retry: true },
             Err(_) if failures + 1 == FAILURES_ALONE => break,
             Err(_) => failures += 1,
         }

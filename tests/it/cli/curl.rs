@@ -25,6 +25,11 @@ fn answer(text: &str) -> (u16, String) {
     (200, json!({"answer": text, "conversation_id": "issued-1", "id": "issued-1"}).to_string())
 }
 
+/// An app with one text for all messages would get no test.
+fn greet(request: &str) -> (u16, String) {
+    answer(if request.contains("Change") { "Done" } else { "Hi" })
+}
+
 #[test]
 fn a_token_goes_to_a_secret_outside_of_the_repository() {
     let app = LoggedApp::start(|earlier, request| {
@@ -118,7 +123,7 @@ fn a_form_is_multipart_only_if_the_server_needs_that() {
     let (code, notes, agent) = init(&repository(&[]), &strict, command, &[]);
     assert!(code == 0 && notes.contains("remembers") && agent.contains("multipart/form-data"), "{notes}{agent}");
 
-    let lenient = LoggedApp::start(|_, _| answer("Hi"));
+    let lenient = LoggedApp::start(|_, request| greet(request));
     let (code, notes, agent) = init(&repository(&[]), &lenient, command, &[]);
     assert!(code == 0 && agent.contains("form:") && !agent.contains("multipart"), "{notes}{agent}");
 }
@@ -128,7 +133,7 @@ const CHATBOT_COMMAND: &str = r#"curl HOST/api/chat --data-raw '{"id": "chat-1",
 
 #[test]
 fn a_single_message_and_its_chat_get_new_ids() {
-    let app = LoggedApp::start(|_, request| answer(if request.contains("chat-1") { "48213" } else { "Hi" }));
+    let app = LoggedApp::start(|_, request| if request.contains("chat-1") { answer("48213") } else { greet(request) });
     let (code, notes, agent) = init(&repository(&[]), &app, CHATBOT_COMMAND, &[]);
     assert!(code == 0 && agent.contains("{{conversationId}}") && agent.contains("{{turnId}}"), "{notes}{agent}");
     assert!(app.requests.lock().iter().all(|request| !request.contains("chat-1") && !request.contains("message-1")));
@@ -137,7 +142,7 @@ fn a_single_message_and_its_chat_get_new_ids() {
 #[test]
 fn an_id_stays_if_the_server_accepts_no_other() {
     let app =
-        LoggedApp::start(|_, request| if request.contains("chat-1") { answer("Hi") } else { (404, String::new()) });
+        LoggedApp::start(|_, request| if request.contains("chat-1") { greet(request) } else { (404, String::new()) });
     let (code, notes, agent) = init(&repository(&[]), &app, CHATBOT_COMMAND, &[]);
     assert!(code == 0 && agent.contains("chat-1"), "{notes}{agent}");
 }

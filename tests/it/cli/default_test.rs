@@ -165,10 +165,37 @@ fn an_app_with_one_refusal_gets_a_request_for_real_questions() {
         |_, request| assistant(request, |response| edit_text(response, |_| "No.".to_owned())),
     ];
     for app in apps {
-        let notes = Generated::for_app(app).notes;
-        assert!(notes.contains("warning: different messages get the same text"), "{notes}");
-        assert!(notes.contains("add real questions") && !notes.contains("gives one text to most"), "{notes}");
+        let generated = Generated { directory: repository(&[]), app: LoggedApp::start(app), notes: String::new() };
+        let (code, notes) = generated.serin(&["init", "--url", &url(&generated.app)]);
+        assert!(code == 2 && notes.contains("would see nothing") && notes.contains("--question"), "{notes}");
+        assert!(!generated.directory.path().join("deploy").exists());
     }
+}
+
+#[test]
+fn real_questions_let_the_test_of_a_narrow_assistant_see_an_apology() {
+    fn narrow(_: &[String], request: &str) -> (u16, String) {
+        if request.contains("boots") {
+            return stable(&[], request);
+        }
+        assistant(request, |response| edit_text(response, |_| "I can only help with shoes.".to_owned()))
+    }
+    let generated = Generated { directory: repository(&[]), app: LoggedApp::start(narrow), notes: String::new() };
+    let (code, notes) =
+        generated.serin(&["init", "--url", &url(&generated.app), "--question", "Do you have boots: #9?"]);
+    assert_eq!(code, 0, "{notes}");
+    assert_eq!(generated.release(narrow).0, 0);
+    let (code, output) =
+        generated.release(|_, request| assistant(request, |response| edit_text(response, |_| "Sorry.".to_owned())));
+    assert!(code == 1 && output.contains("the candidate gives one text to most messages"), "{output}");
+}
+
+#[test]
+fn an_outage_of_both_versions_is_no_pass() {
+    let apologizing: Respond = |_, request| assistant(request, |response| edit_text(response, |_| "Sorry.".to_owned()));
+    let generated = Generated { app: LoggedApp::start(apologizing), ..Generated::for_app(stable) };
+    let (code, output) = generated.release(apologizing);
+    assert!(code == 1 && output.contains("the test saw nothing") && !output.contains("cases passed"), "{output}");
 }
 
 #[test]
@@ -185,10 +212,11 @@ fn cases_that_get_an_answer_only_alone_stay_and_run_one_at_a_time() {
 
 #[test]
 fn a_judge_keeps_the_comparison_off_and_its_questions_reveal_an_apology() {
-    let generated = Generated::for_app(|earlier, request| {
+    let apologizing = LoggedApp::start(|earlier, request| {
         let (status, body) = assistant(request, |response| edit_text(response, |_| "Sorry, request ID.".to_owned()));
         (status, body.replace("ID.", &format!("r{}", earlier.len())))
     });
+    let generated = Generated { app: apologizing, ..Generated::for_app(stable) };
     let file = generated.directory.path().join("deploy/serin-agent.yaml");
     fs::write(
         file,

@@ -205,7 +205,8 @@ fn init_allows_any_followed_account_only_in_a_new_source() {
 fn init_splits_no_traffic_for_one_pod_that_keeps_its_conversations() {
     let app = LoggedApp::start(|earlier, request| {
         let known = format!("{} {request}", earlier.last().map_or("", String::as_str));
-        (200, json!({"answer": if known.contains("reference number is") { known.as_str() } else { "Hi" }}).to_string())
+        let usual = if request.contains("Change nothing") { "Done" } else { "Hi" };
+        (200, json!({"answer": if known.contains("reference number is") { known.as_str() } else { usual }}).to_string())
     });
     let on_server = json!({"question": "Hi", "session_id": "a"});
     let in_request = json!({"messages": [{"role": "user", "content": "Hi"}]});

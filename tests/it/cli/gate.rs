@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use axum::Router;
 use axum::http::StatusCode;
-use axum::routing::{get, post};
+use axum::routing::{MethodRouter, get, post};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -24,6 +24,16 @@ pub(super) fn expect(directory: &TempDir, command: &str, code: i32, texts: &[&st
     let all = output.stdout.clone() + &output.stderr;
     assert!(output.code == code && texts.iter().all(|text| all.contains(text)), "{command}: {}: {all}", output.code);
     output.stdout
+}
+
+/// Responds with `body`. For some messages, `word` is replaced, because an app with one text for
+/// all of them would get no test.
+pub(super) fn saying(media: &'static str, body: &str, word: &'static str) -> MethodRouter {
+    let body = body.to_owned();
+    post(move |request: String| {
+        let text = if request.contains("Change nothing") { body.replace(word, "Other") } else { body.clone() };
+        std::future::ready(([("content-type", media)], text))
+    })
 }
 
 fn judge_flags(shop: &ShoeShop) -> String {
@@ -179,9 +189,7 @@ fn a_counter_is_found_by_its_name_and_its_gap_is_named_for_a_stream() {
     for (media, body, has_gap) in
         [("application/json", "\"Hi\"", false), ("text/event-stream", "data: {\"token\": \"Hi\"}\n\n", true)]
     {
-        let routes = Router::new()
-            .route("/talk", post(([("content-type", media)], body)))
-            .route("/api/v1/query", post(prometheus));
+        let routes = Router::new().route("/talk", saying(media, body, "Hi")).route("/api/v1/query", post(prometheus));
         let server = HttpServer::start(0, None, routes);
         let url = format!("http://127.0.0.1:{}", server.port);
         let output = serin_in(repository(&[]).path(), &["init", "--url", &format!("{url}/talk"), "--prometheus", &url]);
@@ -336,11 +344,7 @@ fn a_path_without_a_document_is_detected_only_if_its_answer_can_be_read() {
         ("application/x-ndjson", "{\"chunk\": \"H\"}\n{\"chunk\": \"i\"}\n", true),
         ("application/x-ndjson", "{\"bit\": \"H\"}\n{\"bit\": \"i\"}\n", false),
     ] {
-        let server = HttpServer::start(
-            0,
-            None,
-            Router::new().route("/talk", post(([("content-type", media)], body.to_owned()))),
-        );
+        let server = HttpServer::start(0, None, Router::new().route("/talk", saying(media, body, "H")));
         let (directory, url) = (repository(&[]), format!("--url=http://127.0.0.1:{}/talk", server.port));
         expect(
             &directory,

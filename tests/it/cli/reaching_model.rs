@@ -114,7 +114,7 @@ fn the_labels_of_a_classifier_are_no_receipts() {
 }
 
 #[test]
-fn a_narrow_assistant_gets_its_test_and_a_warning() {
+fn the_refusal_of_a_narrow_assistant_is_detected_and_needs_real_questions() {
     for script in [
         r#"200 {"message": "<refusal>"}"#,
         r#"200 {"code": 0, "error": null, "message": "<refusal> (<id>)"}"#,
@@ -124,14 +124,18 @@ fn a_narrow_assistant_gets_its_test_and_a_warning() {
         "200 Sorry, only questions about shoes are accepted.",
     ] {
         let (code, notes, agent) = init_scripted(&script.replace("<refusal>", REFUSAL));
-        assert!(code == 0 && notes.contains(SAME_TEXT) && agent.contains("{{message}}"), "{script}: {notes}");
+        assert!(notes.contains("detected protocol") && notes.contains("--question"), "{script}: {notes}");
+        assert_eq!((code, agent.as_str()), (2, ""), "{script}");
     }
 }
 
 #[test]
 fn a_narrow_assistant_keeps_a_new_thread_for_each_case() {
-    let app = LoggedApp::start(|_, _| ok(&json!({"answer": REFUSAL})));
-    let (code, notes, agent) = init(&repository(&[]), &app, "curl HOST/threads/4711/ask -d text=hi", &[]);
+    let app = LoggedApp::start(|_, request| {
+        ok(&json!({"answer": if request.contains("Boots") { "In stock." } else { REFUSAL }}))
+    });
+    let (code, notes, agent) =
+        init(&repository(&[]), &app, "curl HOST/threads/4711/ask -d text=hi", &["--question=Boots?"]);
     assert!(
         code == 0 && agent.contains("/threads/{{conversationId}}/ask") && !agent.contains("open:"),
         "{notes}{agent}"

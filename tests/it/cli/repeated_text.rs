@@ -3,17 +3,16 @@
 use std::fs;
 
 use axum::Router;
-use axum::routing::post;
 use serde_json::{Value, json};
 
-use super::gate::expect;
+use super::gate::{expect, saying};
 use super::init::repository;
 use super::program::serin_in;
 use serin_test_support::http_server::HttpServer;
 
 fn serve(events: &[Value]) -> HttpServer {
     let body = Vec::from_iter(events.iter().map(|event| format!("data: {event}\n\n"))).concat();
-    HttpServer::start(0, None, Router::new().route("/chat", post(([("content-type", "text/event-stream")], body))))
+    HttpServer::start(0, None, Router::new().route("/chat", saying("text/event-stream", &body, "Refunds")))
 }
 
 /// The text that `serin eval` grades with these settings of a `conversation`.

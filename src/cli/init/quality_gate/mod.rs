@@ -23,7 +23,7 @@ use crate::cli::common::runtime::single_thread_runtime;
 use crate::cli::exit::{ExitStatus, Failure, not_found};
 use crate::cli::output::print_note;
 use crate::setup::quality_gate::QualityGate;
-use crate::setup::quality_gate::default_test::DefaultTest;
+use crate::setup::quality_gate::default_test::{DefaultTest, default_cases};
 use crate::setup::quality_gate::error_rate::{self, MAX_AGENT_NAME, POD_LABELS, RequestCounter};
 use crate::setup::quality_gate::rule_file::RuleFile;
 use serin_api::analysis::provider_text::{parse_url, without_secrets};
@@ -60,6 +60,10 @@ pub(super) struct QualityGateArgs {
     /// Path of the chat API, or the model, agent or tool to test; repeat the flag to set both
     #[arg(long, value_name = "NAME", requires = "any_server")]
     target: Vec<String>,
+    /// A real question of your users, to add to the generated test; can be repeated. It is written
+    /// to git, and each rollout sends it
+    #[arg(long = "question", value_name = "TEXT", conflicts_with = "any_judge")]
+    questions: Vec<String>,
     /// OpenAI-compatible API of a judge that drafts tests and compares candidate answers
     /// with stable answers
     #[arg(long, value_name = "URL")]
@@ -144,13 +148,20 @@ impl QualityGateArgs {
         let search = QualityGateSearch::new(self, subject);
         let runtime = single_thread_runtime()?;
         let tries_default_test = tests == AgentTests::None && !self.has_judge();
+        if !tries_default_test && !self.questions.is_empty() {
+            return Err(invalid("--question", "the agent already has tests; add the question to its RolloutAnalysis"));
+        }
+        if self.questions.iter().any(|question| question.trim().is_empty()) {
+            return Err(invalid("--question", "must not be empty"));
+        }
+        let cases = default_cases(&self.questions);
         let further = if tries_default_test { DEFAULT_TEST_MESSAGES } else { DETECTION_MESSAGES };
         let mut stable = runtime.block_on(search.protocol(further))?;
         let protocol = stable.as_ref().map(|stable| stable.detected.fields.clone());
         let keeps_conversations = stable.as_ref().is_some_and(|stable| stable.detected.keeps_conversations);
         let default_test = match &mut stable {
-            Some(stable) if tries_default_test => runtime.block_on(try_default_test(stable))?,
-            Some(_) | None => DefaultTest::untried(),
+            Some(stable) if tries_default_test => runtime.block_on(try_default_test(stable, cases))?,
+            Some(_) | None => DefaultTest::untried(cases),
         };
         let agent = subject.agent.clone();
         let mut gate = QualityGate { agent, protocol, errors: None, questions: None, default_test };

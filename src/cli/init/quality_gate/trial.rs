@@ -17,7 +17,7 @@ use crate::cli::exit::{Failure, usage};
 use crate::cli::init::plan::update;
 use crate::cli::output::print_note;
 use crate::setup::files::{edit_object, file_with, plain_objects, yaml_files};
-use crate::setup::quality_gate::default_test::{DEFAULT_CASES, DefaultTest, trial_notes};
+use crate::setup::quality_gate::default_test::{DefaultCase, DefaultTest, sees_nothing, trial_notes};
 use crate::setup::quality_gate::manifests::{QUESTIONS_KEY, questions_key, reads_tests_from, rules_key};
 use crate::setup::quality_gate::passages::quoted;
 use crate::setup::quality_gate::rehearsal::{MissedCase, Rehearsal, try_default_cases};
@@ -32,16 +32,28 @@ use serin_measure::conversation::Respondent as _;
 const NOT_TRIED: &str = "note: the drafts were not tried on the agent; try them with `serin eval`";
 
 /// The consent to the detection covers these messages, because no model has written them.
-pub(super) async fn try_default_test(stable: &mut StableAgent) -> Result<DefaultTest, Failure> {
-    let cases = counted(DEFAULT_CASES.len(), "test conversation");
-    print_note(&format!("trying {cases} on the agent, which can take a few minutes"));
+pub(super) async fn try_default_test(
+    stable: &mut StableAgent,
+    cases: Vec<DefaultCase>,
+) -> Result<DefaultTest, Failure> {
+    let count = counted(cases.len(), "test conversation");
+    print_note(&format!("trying {count} on the agent, which can take a few minutes"));
     let endpoint = stable.detected.endpoint().map_err(usage)?;
-    let trial = try_default_cases(&endpoint).await;
-    for note in trial_notes(&trial) {
-        print_note(&endpoint.mask(&note));
+    let trial = try_default_cases(&endpoint, cases).await;
+    let is_blind = sees_nothing(&trial);
+    if !is_blind {
+        for note in trial_notes(&trial) {
+            print_note(&endpoint.mask(&note));
+        }
     }
     if let Some(pod) = &mut stable.pod {
         pod.report_restart(trial.iter().any(|tried| tried.answers.is_err() || tried.needed_retry)).await;
+    }
+    if is_blind {
+        return Err(usage("the agent gives the same text to each message, so the test would see nothing").hint(
+            "if that text is a refusal, pass real questions of your users, each with --question TEXT; \
+             if it is an error message, repair the app or the request, and run this command again",
+        ));
     }
     Ok(DefaultTest::of_trial(&trial))
 }

@@ -12,7 +12,7 @@ use recording::recorded;
 use serde_json::{Value, json};
 
 use super::frameworks::Framework;
-use super::gate::expect;
+use super::gate::{expect, saying};
 use super::init::repository;
 use super::program::{in_clone, run, serin_in};
 use serin_test_support::http_server::HttpServer;
@@ -206,7 +206,7 @@ fn a_large_document_is_read_and_a_validation_error_is_shown() {
 fn an_agent_card_at_the_root_is_found_from_the_path_of_the_agent() {
     let app = Router::new()
         .route("/.well-known/agent-card.json", get(r#"{"url": "https://example.com/a2a"}"#))
-        .route("/a2a", post(r#"{"result": {"parts": [{"text": "Hi"}]}}"#));
+        .route("/a2a", saying("text/plain", r#"{"result": {"parts": [{"text": "Hi"}]}}"#, "Hi"));
     let server = HttpServer::start(0, None, app);
     expect(
         &repository(&[]),
@@ -218,7 +218,9 @@ fn an_agent_card_at_the_root_is_found_from_the_path_of_the_agent() {
 
 #[test]
 fn a_target_can_be_the_root_or_end_with_a_slash_and_is_never_ignored() {
-    let app = ["/", "/talk/", "/chat"].into_iter().fold(Router::new(), |app, path| app.route(path, post(path)));
+    let app = ["/", "/talk/", "/chat"]
+        .into_iter()
+        .fold(Router::new(), |app, path| app.route(path, saying("text/plain", path, "/")));
     let server = HttpServer::start(0, None, app);
     for (target, note) in [("/", "answers \"/\""), ("/talk/", "answers \"/talk/\""), ("sales", "no protocol detected")]
     {

@@ -28,7 +28,8 @@ class Handler(BaseHTTPRequestHandler):
         else:
             if PROMPT == "hang":
                 threading.Event().wait()
-            status, body = 200, {"answer": PROMPT}
+            # `serin init` writes no test for an app that has one text for all messages.
+            status, body = 200, {"answer": "Done." if "Change nothing" in json.dumps(request) else PROMPT}
         text = json.dumps(body).encode()
         self.send_response_only(status)
         self.send_header("X-Pod", socket.gethostname())

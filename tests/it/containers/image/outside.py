@@ -243,6 +243,9 @@ class Handler(BaseHTTPRequestHandler):
         seconds = int(rest) if word == "wait" else 0
         if word == "echo":
             question += rest
+        # `serin init` writes no test for an app that has one text for all messages.
+        if rest.endswith("Change nothing."):
+            question += " Nothing has changed."
 
         def completion(field: str, content: str, finish_reason: str | None = None) -> Json:
             choice = {"index": 0, field: {"role": "assistant", "content": content}, "finish_reason": finish_reason}
