@@ -17,7 +17,7 @@ use crate::routing::{ROUTERS, RoutedAgent, SeenRoutes};
 use crate::rules::control;
 use crate::rules::outcome::Transition;
 use crate::rules::waiting::{Awaited, WaitReason};
-use crate::rules::{decision, holds, in_place, pods, replicas, transition};
+use crate::rules::{blocked, decision, in_place, pods, replicas, transition};
 use crate::state::recorded::RolloutState;
 use crate::status;
 use crate::status::BEING_DELETED;
@@ -127,7 +127,7 @@ fn evaluate_canaries(agent: AgentContext<'_>) -> Evaluation {
     let wake_at = [record_at, next.wake_at, agent.routes_effective_at(), router_check, autoscaler_check, pod_check];
     let wake_at = wake_at.into_iter().flatten().min();
     let adds_only_measurements = adds_only_measurements(&next.facts, &plan);
-    let awaits_fetch = holds::awaits_fetch(&agent, &next);
+    let awaits_fetch = blocked::awaits_fetch(&agent, &next);
     let secrets_to_read = control::secrets_to_read(&agent);
     let blames_pods = blames_pods(&agent, &next);
     let Transition { facts, measurements, upcoming, .. } = next;

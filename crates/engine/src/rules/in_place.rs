@@ -20,7 +20,7 @@ use crate::rules::transition;
 use crate::rules::transition::WATCH_RETRY;
 use crate::rules::veto::veto;
 use crate::rules::waiting::{Wait, WaitReason};
-use crate::rules::{holds, on_edit, rejection, running, standstill, start, unmeasured, untold};
+use crate::rules::{blocked, on_edit, rejection, running, standstill, start, unmeasured, untold};
 use crate::state::active::{ActiveRollout, Phase, StepProgress};
 use crate::state::candidates::RejectedCandidate;
 use crate::state::failure::FailureEvidence;
@@ -129,7 +129,7 @@ fn decide(agent: &AgentContext<'_>, next: &mut Transition) {
 fn start_if_new(agent: &AgentContext<'_>, next: &mut Transition) {
     let Some(candidate) = &agent.candidate else { return };
     if let Some(rejected) = next.state.rejection(&candidate.digest).cloned() {
-        next.waiting = holds::wait_for_revert(agent, &next.state);
+        next.waiting = blocked::wait_for_revert(agent, &next.state);
         if next.waiting.is_some() || !may_have_changed(agent, &rejected, next) {
             return;
         }

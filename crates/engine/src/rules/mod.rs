@@ -6,7 +6,7 @@
 //! | When does a rollout go to its next phase? What if the spec changes? | `transition` |
 //! | Why does a candidate not start? | `start`, `after` and `compared_values` for staging, `pack_content`, `rejection`, `settled` |
 //! | When does a new pack version become the candidate? | `trigger` |
-//! | What does a freeze, an outage of git or an undeployed revert hold? | `start`, `holds` |
+//! | What does a freeze, an outage of git or an undeployed revert hold? | `start`, `blocked` |
 //! | How do an abort and a `git revert` stop a rollout? | `veto` |
 //! | Which steps does a hotfix or a takeover skip? | `step_selection` |
 //! | Does stable still answer? Do a first version and the rest of a release pass? | `running` |
@@ -43,7 +43,7 @@ mod explaining;
 pub(crate) mod floating_tags;
 pub(crate) mod gaps;
 pub(crate) mod held;
-pub(crate) mod holds;
+pub(crate) mod blocked;
 pub(crate) mod in_place;
 pub(crate) mod inherited;
 pub mod step_selection;

@@ -2,7 +2,7 @@
 
 use jiff::SignedDuration;
 
-use super::holds;
+use super::blocked;
 use crate::facts::Fact;
 use crate::input::context::AgentContext;
 use crate::input::deployed::ToolObjects;
@@ -121,7 +121,7 @@ fn why_not_started(
     // 3. The candidate was not rejected, and the spec did not already have it. `rejection` and
     //    `settled` decide that.
     if let Some(RejectedCandidate { rollout, candidate, reason, .. }) = state.rejection(&candidate.digest) {
-        if let Some(reason) = holds::wait_for_revert(agent, state) {
+        if let Some(reason) = blocked::wait_for_revert(agent, state) {
             return Some(reason);
         }
         if on_edit::is_candidate_edit(agent) {
@@ -189,7 +189,7 @@ fn why_not_started(
         return Some(WaitReason::Git { suggests_abort: false });
     }
     // 13. Git still has it, and only Serin scales its pods.
-    if let Some(reason) = holds::wait_for_tool(agent, state) {
+    if let Some(reason) = blocked::wait_for_tool(agent, state) {
         return Some(reason);
     }
     if let Some(why) = agent.world.other_tool.as_ref().and_then(ToolObjects::rival_autoscaler) {

@@ -12,7 +12,7 @@ use crate::input::context::AgentContext;
 use crate::input::deployed::{DeployUpdate, VersionOrigin};
 use crate::input::serving::Substitute;
 use crate::routing::istio::replaced_load_balancer;
-use crate::rules::holds::held_by;
+use crate::rules::blocked::held_by;
 use crate::rules::outcome::{CandidateFailure, PhaseOutcome, StepOutcome, Transition, at_step, routing_of_candidate};
 use crate::rules::pods::{broken, registration, room, surge};
 use crate::rules::step_selection::{StepSelection, is_skipped, next_step};

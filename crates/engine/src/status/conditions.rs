@@ -16,7 +16,7 @@ use crate::rules::control::restart;
 use crate::rules::outcome::Transition;
 use crate::rules::pods::{missing, room};
 use crate::rules::waiting::WaitReason;
-use crate::rules::{holds, on_edit, pack_content};
+use crate::rules::{blocked, on_edit, pack_content};
 use crate::state::active::Phase;
 use crate::status::report::RolloutReport;
 use crate::status::revert::{retrying, reverting};
@@ -269,7 +269,7 @@ fn progress(agent: &AgentContext<'_>, next: &Transition) -> Option<String> {
     let message = (!is_on_trial && lacks_pods).then(|| "waiting for all pods of the stable version".to_owned());
     // The pass that ends a rollback has no `waiting` yet.
     let is_held = next.state.active.is_none() && agent.candidate.is_some();
-    let undeployed = if is_held { holds::wait_for_revert(agent, &next.state) } else { None };
+    let undeployed = if is_held { blocked::wait_for_revert(agent, &next.state) } else { None };
     let undeployed = undeployed.as_ref().map(ToString::to_string);
     let message = message.or_else(|| reverting(agent, next)).or_else(|| retrying(agent, next)).or(undeployed);
     let message = message.or_else(|| restart::message(agent, &next.state).filter(|_| !is_on_trial));

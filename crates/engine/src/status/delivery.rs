@@ -4,7 +4,7 @@ use super::problem::StatusProblem;
 use super::release_check;
 use super::verdict::{ReleaseFinding, VerdictCause};
 use crate::input::context::AgentContext;
-use crate::rules::holds::wait_for_correction;
+use crate::rules::blocked::wait_for_correction;
 use crate::rules::outcome::Transition;
 use crate::state::delivery::ToolProblem;
 use crate::state::recorded::RolloutState;
