@@ -90,7 +90,10 @@ async fn a_stateful_set_gets_verdicts_without_a_push_or_a_permission_to_write_it
     app.release("Offer a voucher.", "Refunds take 5 days.");
     let revision = format!("serin.dev/revision={}", site.clone.git(&["rev-parse", "HEAD"]).trim());
     site.kubectl(&["annotate", "statefulset", AGENT, &revision]);
-    app.verdict(1, "does not replace its unready pod assistant-0");
+    // That pod could still recover, so the command names it, and waits until the deadline.
+    let advice = "does not replace its unready pod assistant-0";
+    site.until("the pod blocks", || async { site.agent().await.to_string().contains(advice) }).await;
+    app.serin("wait assistant --in-cluster --timeout=2s CLUSTER", 6, advice);
     site.kubectl(&["delete", "pod", "assistant-0"]);
     app.serin("wait assistant --in-cluster --commit=HEAD --timeout=5m CLUSTER", 0, "users get");
 

@@ -230,6 +230,20 @@ fn only_pods_that_definitely_fail_get_a_pull_request() {
 }
 
 #[test]
+fn an_outage_of_the_registry_gets_no_pull_request() {
+    for kind in ["Deployment", "StatefulSet"] {
+        let mut app = AppTest::in_place(kind);
+        let message = "dial tcp 10.0.0.1:443: connect: connection refused";
+        app.test.add_pod_fault("bot:2.0", json!({"waits": "ImagePullBackOff", "message": message}));
+        let commit = app.release("1.0 # by", "2.0 # by", 200);
+        app.assert(Progressing, "Unknown", "cannot pull the image bot:2.0");
+        app.test.run_for(200);
+        app.assert(Degraded, "Unknown", "cannot pull the image bot:2.0");
+        assert_eq!((app.tip(), app.host.requests().len()), (commit, 0));
+    }
+}
+
+#[test]
 fn a_newer_release_replaces_the_tests_and_the_manual_mode_only_reports() {
     let mut app = AppTest::in_place("Deployment");
     let rollout = "rollback: {mode: manual}, steps: [{analysis: {templateName: smoke}}, {pause: {duration: 2m}}]";
