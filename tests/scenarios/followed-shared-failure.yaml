@@ -1,6 +1,6 @@
 apiVersion: serin.dev/v1alpha1
 kind: Scenario
-description: Stable fails the same case, so Serin rolls back and leaves the revert to a person.
+description: Stable fails the same case, so Serin holds the release, and git stays unchanged.
 manifests: followed
 path: serin
 agent: shop/bot

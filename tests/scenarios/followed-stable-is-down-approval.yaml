@@ -1,6 +1,6 @@
 apiVersion: serin.dev/v1alpha1
 kind: Scenario
-description: Stable is down, but a failed candidate does not skip an approval. It is rolled back once stable answers.
+description: Stable is down, but a failed candidate does not skip an approval. Once stable answers, it is tested again, and rejected.
 manifests: followed
 path: serin
 agent: shop/bot

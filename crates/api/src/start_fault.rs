@@ -54,7 +54,7 @@ fn is_not_found(message: &str) -> bool {
 /// Whether the API server has refused an object for its content, so that each retry gets the same
 /// `message`. A full quota and a webhook that is down are no such refusals.
 pub fn is_refused_for_good(message: &str) -> bool {
-    // The formats of validation, webhooks, admission policies, Pod Security, LimitRanges and quotas.
+    // The formats of validation, webhooks, policies, Pod Security, LimitRanges and quotas.
     let formats = [
         " is invalid",
         " denied the request",

@@ -16,7 +16,7 @@ use crate::routing;
 use crate::routing::{ROUTERS, RoutedAgent, SeenRoutes};
 use crate::rules::control;
 use crate::rules::outcome::Transition;
-use crate::rules::waiting::{Awaited, WaitReason};
+use crate::rules::waiting::{Awaited, OtherFault, WaitReason};
 use crate::rules::{blocked, decision, in_place, pods, replicas, transition};
 use crate::state::recorded::RolloutState;
 use crate::status;
@@ -115,7 +115,10 @@ fn evaluate_canaries(agent: AgentContext<'_>) -> Evaluation {
     let targets = replicas::targets(&agent, carried_out.active.as_ref(), &next.state.pods, lone_pod.as_ref());
     let problems = workloads::plan(&agent, &carried_out, targets, lone_pod.as_ref(), &mut plan);
     let decision = decision.and_then(|decision| commit_or_patch(&agent, decision, &mut plan));
-    let problem = problems.routes.as_ref().filter(|_| rollout.is_some()).or(problems.candidate.as_ref());
+    let is_awaited = matches!(next.waiting, Some(WaitReason::OtherFault(OtherFault::Outside { .. })))
+        && pods::broken::refused_deployment(&agent).is_some();
+    let of_candidate = problems.candidate.as_ref().filter(|_| !is_awaited);
+    let problem = problems.routes.as_ref().filter(|_| rollout.is_some()).or(of_candidate);
     let report = report::report(&agent, &next, decision.as_ref(), problem);
     plan_status(world, status::render(&agent, &next, &report, &problems), &mut plan);
 

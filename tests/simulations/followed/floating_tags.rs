@@ -138,20 +138,23 @@ fn the_fixture_for_later_releases_has_the_records_about_images_stable_and_other_
     let stored = json!({"kind": "AgentRollout", "status": status});
     assert_eq!(stored["status"]["pods"]["stableCheck"]["finding"]["state"], "down");
     let mut states = vec![serde_saphyr::to_string(&stored).unwrap()];
-    let of_tools = [super::tools::with_change_from_elsewhere(), super::tools::with_overtaken_commit()];
-    let confirmed = crate::conversations::with_confirmation();
-    let of_failures = super::broken_stable::with_each_record()
-        .into_iter()
-        .chain(super::revert_scope::with_each_record())
-        .chain([super::after::with_staging()])
-        .chain(super::tool_progress::with_each_record())
-        .chain([super::acceptance::with_each_record(), super::waits::with_each_record()])
-        .chain(super::current_problem::with_each_record())
-        .chain(super::release_check::with_each_record())
-        .chain(super::stuck::with_each_record())
-        .chain(super::held::with_each_record())
-        .chain([super::explanations::with_passed_measurement(), super::promotions::with_queued_release(false).0]);
-    for test in of_tools.into_iter().chain(super::pins::with_each_record()).chain([confirmed]).chain(of_failures) {
+    // One group at a time, because all of them do not fit on the stack.
+    let groups: [fn() -> Vec<AgentTest>; _] = [
+        || vec![super::tools::with_change_from_elsewhere(), super::tools::with_overtaken_commit()],
+        || super::pins::with_each_record().into(),
+        || vec![crate::conversations::with_confirmation()],
+        || super::broken_stable::with_each_record().into(),
+        || super::revert_scope::with_each_record().into(),
+        || vec![super::after::with_staging()],
+        || super::tool_progress::with_each_record().into(),
+        || vec![super::acceptance::with_each_record(), super::waits::with_each_record()],
+        || super::current_problem::with_each_record().into(),
+        || super::release_check::with_each_record().into(),
+        || super::stuck::with_each_record().into(),
+        || super::held::with_each_record().into(),
+        || vec![super::explanations::with_passed_measurement(), super::promotions::with_queued_release(false).0],
+    ];
+    for test in groups.into_iter().flat_map(|group| group()) {
         let live = test.live(Kind::AGENT_ROLLOUT, "agent").unwrap();
         states.push(serde_saphyr::to_string(&json!({"kind": "AgentRollout", "status": live.at("/status")})).unwrap());
     }

@@ -41,7 +41,7 @@ pub(super) struct PodFault {
     /// How long a deleted pod terminates.
     ends_in: u32,
     /// How a pod fails each time that it has been ready for `fails_after`.
-    failure: Option<PodFailure>,
+    failure: Option<PodOutage>,
     fails_after: u32,
     /// How long a pod that hangs or flaps is not ready.
     down_for: u32,
@@ -59,7 +59,7 @@ pub(super) struct PodFault {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase")]
-enum PodFailure {
+enum PodOutage {
     /// The container ends with an error.
     Crash,
     OutOfMemory,
@@ -244,9 +244,9 @@ impl SimulatedPod {
     fn restart(&self) -> Option<Restart> {
         let (count, since) = self.outages?;
         let ended = match self.fault.failure? {
-            PodFailure::Crash | PodFailure::OutOfMemory => since,
-            PodFailure::Hang => after(since, duration(self.fault.down_for)),
-            PodFailure::Flap => return None,
+            PodOutage::Crash | PodOutage::OutOfMemory => since,
+            PodOutage::Hang => after(since, duration(self.fault.down_for)),
+            PodOutage::Flap => return None,
         };
         let back_off = match count.checked_sub(2) {
             Some(doublings) => (FIRST_BACK_OFF * (1 << doublings.min(5))).min(LONGEST_BACK_OFF),
@@ -337,9 +337,9 @@ impl SimulatedPod {
             return status;
         }
         let (code, reason) = match self.fault.failure {
-            Some(PodFailure::OutOfMemory) => (137, "OOMKilled"),
-            Some(PodFailure::Hang) => (137, "Error"),
-            Some(PodFailure::Crash | PodFailure::Flap) | None => (1, "Error"),
+            Some(PodOutage::OutOfMemory) => (137, "OOMKilled"),
+            Some(PodOutage::Hang) => (137, "Error"),
+            Some(PodOutage::Crash | PodOutage::Flap) | None => (1, "Error"),
         };
         let (started, finished) = (seconds(last_start), seconds(restart.ended));
         status["lastState"] =

@@ -254,7 +254,7 @@ fn with_overrides(
     // 3. A failure from any source waits until it is proven.
     let outcome = before_rollback::review(agent, rollout, outcome, &mut next.state);
 
-    // 4. A revert in git ends a wait. It follows rule 3, because a pending failure must keep its pods.
+    // 4. A revert in git ends a wait. It follows rule 3, so a pending failure keeps its pods.
     let outcome = withdrawal(agent, &next.state, rollout, &outcome).unwrap_or(outcome);
 
     // 5. A person can stop a rollout during any hold, even if stable is broken.

@@ -215,7 +215,7 @@ pub(crate) enum OtherFault {
     Shared,
     /// The cluster has taken pods away. With the preset, that is one of the `Outside` faults.
     Disruption,
-    /// Their containers have not run. `is_error`: Kubernetes reports an error, and is not only slow.
+    /// Their containers have not run. `is_error`: Kubernetes reports an error, not just a delay.
     Outside { why: String, is_error: bool },
 }
 

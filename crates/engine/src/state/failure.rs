@@ -1,4 +1,5 @@
-//! A failure that is not proven yet, because stable may not work. `rules/before_rollback.rs` decides.
+//! A failure that is not proven yet, because stable may not work.
+//! `rules/before_rollback.rs` decides.
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};

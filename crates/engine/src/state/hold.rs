@@ -15,8 +15,8 @@ pub struct Hold {
     pub since: Timestamp,
 }
 
-/// `status.pods.reviewed`: the tests whose results a person is asked to approve. If they change, the
-/// rollout starts again, so that an approval covers only these results.
+/// `status.pods.reviewed`: the tests whose results a person is asked to approve. If they change,
+/// the rollout starts again, so that an approval covers only these results.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ReviewedTests {
     /// The index of the step, or the number of steps before the promotion.

@@ -139,11 +139,8 @@ pub(crate) fn report(
     report.awaited = awaited(agent, next, decision);
     report.waits_for = waits_for(agent, next, decision);
     if let Some(why) = problem {
-        // A hold can have the same cause.
-        if !report.message.contains(why) {
-            let colon = if report.message.is_empty() { "" } else { ": " };
-            report.message = format!("{}{colon}{why}", report.message);
-        }
+        let colon = if report.message.is_empty() { "" } else { ": " };
+        report.message = format!("{}{colon}{why}", report.message);
         report.waiting_for = Some(why.clone());
     }
     report
