@@ -1,6 +1,5 @@
 //! What the preset adds to the rules: pods that definitely fail, and metrics without a value.
 
-use super::unstable_pods::CANDIDATE;
 use super::*;
 use serin_base::ids::MetricValue;
 use serin_measurement::request::MeasuredValue;
@@ -19,7 +18,7 @@ fn rolling_out(steps: &str, rest: &str, fault: Option<Value>) -> AgentTest {
     test.set_mesh("prod", rest.contains("mesh"));
     test.write("prod/errors.yaml", TEMPLATE);
     test.edit(&(agent("", steps) + rest));
-    fault.into_iter().for_each(|fault| test.add_pod_fault(CANDIDATE, fault));
+    fault.into_iter().for_each(|fault| test.add_pod_fault("2.0.0", fault));
     test.push_agent(&(agent("2.0.0", steps) + rest));
     test
 }
@@ -46,14 +45,22 @@ impl AgentTest {
 fn pods_that_definitely_fail_are_rolled_back_after_two_minutes() {
     let crashing = json!({"failure": "crash", "failsAfter": 5});
     let hanging = json!({"failure": "hang", "failsAfter": 5, "downFor": 30});
-    for fault in
-        [json!({"waits": "ImagePullBackOff"}), json!({"waits": "CreateContainerConfigError"}), crashing, hanging]
-    {
+    for fault in [json!({"waits": "InvalidImageName"}), crashing, hanging] {
         let mut test = rolling_out(PAUSED, &safe(""), Some(fault.clone()));
         let seconds = test.seconds_until(|test| test.commits("roll back") == 1);
         assert!((120..180).contains(&seconds), "{fault}: {seconds}");
         let mut test = rolling_out(PAUSED, "    rollback: {mode: automatic}\n", Some(fault.clone()));
         assert!(test.seconds_until(|test| test.commits("roll back") == 1) >= 600, "{fault}");
+    }
+}
+
+#[test]
+fn pods_that_lack_a_secret_or_the_image_that_stable_runs_are_held() {
+    for reason in ["ImagePullBackOff", "CreateContainerConfigError"] {
+        let mut test = rolling_out(PAUSED, &safe(""), Some(json!({"waits": reason})));
+        test.run_for(660);
+        assert!(test.health().0 == AgentHealth::Degraded && test.message().contains("held: "), "{}", test.message());
+        assert_eq!(test.commits("roll back"), 0, "{reason}");
     }
 }
 

@@ -35,8 +35,7 @@ impl StartFault {
             "PodInitializing" => return None,
             "CrashLoopBackOff" | "RunContainerError" => Self::Crash,
             "InvalidImageName" | "ErrImageNeverPull" | "CreateContainerError" => Self::Refused,
-            // A person or an operator can create the Secret at any time.
-            "CreateContainerConfigError" if !message.to_lowercase().contains("secret") => Self::Refused,
+            "CreateContainerConfigError" if is_wrong_config(message) => Self::Refused,
             "ErrImagePull" | "ImagePullBackOff" if is_not_found(message) => {
                 Self::ImageNotFound { container: status["name"].as_str().unwrap_or_default().to_owned() }
             }
@@ -44,6 +43,12 @@ impl StartFault {
             _ => Self::Outside,
         })
     }
+}
+
+/// The spec violates `runAsNonRoot`, or names a key that its ConfigMap lacks. A Secret or a whole
+/// ConfigMap can come from an operator at any time.
+fn is_wrong_config(message: &str) -> bool {
+    ["runAsNonRoot", "non-root policy", " in ConfigMap "].iter().any(|format| message.contains(format))
 }
 
 /// containerd reports a 404 with the gRPC code or at the end. CRI-O quotes the registry's code.
@@ -100,6 +105,8 @@ mod tests {
         let error = "CreateContainerConfigError";
         assert_eq!(fault(&[(error, "secret \"keys\" not found")]), Some(StartFault::Outside));
         assert_eq!(fault(&[(error, "couldn't find key TOKEN in Secret shop/keys")]), Some(StartFault::Outside));
+        assert_eq!(fault(&[(error, "failed to sync configmap cache: timed out")]), Some(StartFault::Outside));
+        assert_eq!(fault(&[(error, "couldn't find key MODEL in ConfigMap shop/bot")]), Some(StartFault::Refused));
         assert_eq!(
             fault(&[(error, "container has runAsNonRoot and image will run as root")]),
             Some(StartFault::Refused)

@@ -219,8 +219,10 @@ pub(super) fn history_result(history: &RolloutHistory, status: &AgentStatus) -> 
     let is_ahead = history.outcome == Some(RolloutOutcome::RolledBack) && status.phase != PhaseName::RollingBack;
     if (end.is_none() || is_ahead) && status.rollout.as_ref().is_some_and(|rollout| rollout.id == history.rollout) {
         let text = format!("{candidate}: {}", status.message);
-        return Some(if status.keeps_failed_candidate() || status.is_held_for_review() {
+        return Some(if status.keeps_failed_candidate() {
             ChangeResult::Kept(text)
+        } else if status.is_held_for_review() {
+            ChangeResult::Held(text)
         } else {
             ChangeResult::Pending(text)
         });

@@ -22,6 +22,8 @@ pub enum ChangeResult {
     Failed(String),
     /// It has failed, but still runs. A promotion, a rollback or a passing test can follow.
     Kept(String),
+    /// It gets no traffic until a person has reviewed it.
+    Held(String),
     /// Serin cannot know which release has it. A late annotation can end that.
     Unknown(String),
     /// Its manifest is refused. New settings or permissions can end that without another commit.
@@ -40,6 +42,7 @@ impl ChangeResult {
             | Self::WasLive(text)
             | Self::NotApplied(text)
             | Self::Kept(text)
+            | Self::Held(text)
             | Self::Unknown(text)
             | Self::Failed(text) => text,
             Self::Replaced => "replaced by a newer commit or another release",
@@ -47,7 +50,7 @@ impl ChangeResult {
     }
 
     pub fn is_failure(&self) -> bool {
-        matches!(self, Self::Failed(_) | Self::Kept(_) | Self::NotApplied(_))
+        matches!(self, Self::Failed(_) | Self::Kept(_) | Self::Held(_) | Self::NotApplied(_))
     }
 
     /// Of several results, the one with the most weight decides the wait.
@@ -59,13 +62,14 @@ impl ChangeResult {
             Self::Replaced => 3,
             Self::Pending(_) => 4,
             Self::NotApplied(_) => 5,
-            Self::Failed(_) | Self::Kept(_) => 6,
+            Self::Held(_) => 6,
+            Self::Failed(_) | Self::Kept(_) => 7,
         }
     }
 
-    /// Whether it says how a release has ended.
+    /// Whether it says how the tests of a release have ended.
     pub fn is_verdict(&self) -> bool {
-        matches!(self, Self::Live(_) | Self::WasLive(_) | Self::Failed(_))
+        matches!(self, Self::Live(_) | Self::WasLive(_) | Self::Failed(_) | Self::Held(_))
     }
 
     pub fn is_open_or_failed(&self) -> bool {
@@ -114,6 +118,7 @@ impl ChangeResult {
                 Self::Live(sentences.join("; "))
             }
             VerdictState::WasLive => Self::WasLive(verdict.text()),
+            VerdictState::NeedsPerson if verdict.cause == VerdictCause::HeldForReview => Self::Held(verdict.text()),
             VerdictState::Failed | VerdictState::NeedsPerson => Self::Failed(verdict.text()),
             VerdictState::NotApplied => Self::NotApplied(verdict.text()),
             VerdictState::Replaced => Self::Replaced,

@@ -346,7 +346,9 @@ pub fn exit_status(result: &ChangeResult) -> Option<ExitStatus> {
     match result {
         ChangeResult::Pending(_) => None,
         ChangeResult::Live(_) | ChangeResult::WasLive(_) => Some(ExitStatus::Ok),
-        ChangeResult::Failed(_) | ChangeResult::Kept(_) | ChangeResult::NotApplied(_) => Some(ExitStatus::Findings),
+        ChangeResult::Failed(_) | ChangeResult::Kept(_) | ChangeResult::Held(_) | ChangeResult::NotApplied(_) => {
+            Some(ExitStatus::Findings)
+        }
         ChangeResult::Replaced => Some(ExitStatus::Replaced),
         ChangeResult::Unknown(_) => Some(ExitStatus::Unknown),
     }
@@ -365,6 +367,7 @@ pub fn outcome(
     };
     let words = match result {
         ChangeResult::Failed(_) | ChangeResult::Kept(_) => "has failed (see above)",
+        ChangeResult::Held(_) => "is held for review (see above)",
         // The commit itself may have been live for long.
         ChangeResult::NotApplied(_) => "cannot pass until that is applied",
         ChangeResult::Pending(_) => "has no result yet, and the timeout is over",

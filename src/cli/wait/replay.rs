@@ -56,7 +56,7 @@ impl AwaitedSource {
     fn may_change(&self, result: &ChangeResult) -> bool {
         match result {
             ChangeResult::NotApplied(_) => self.is_latest,
-            other => matches!(other, ChangeResult::Pending(_) | ChangeResult::Kept(_)),
+            other => matches!(other, ChangeResult::Pending(_) | ChangeResult::Kept(_) | ChangeResult::Held(_)),
         }
     }
 

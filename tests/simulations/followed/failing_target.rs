@@ -50,7 +50,7 @@ fn the_rollback_of_generated_pods_waits_only_with_the_preset() {
             agent(candidate, STEPS).replacen("spec:", deadline, 1) + rest
         };
         test.edit(&manifest(""));
-        test.add_pod_fault(crate::unstable_pods::CANDIDATE, json!({"startsIn": 1_000_000}));
+        test.add_pod_fault("2.0.0", json!({"startsIn": 1_000_000}));
         test.write(AGENT, &manifest("2.0.0"));
         test.fetch();
         test

@@ -114,7 +114,7 @@ fn a_person_decides_if_the_control_cannot_run() {
     set_fault(&test, "deleted", &json!({"templateContains": "bot:1.0.0", "waits": "ErrImagePull"}));
     let commit = test.release("1.0.0", "rude", 200);
     test.assert_result(&commit, "held for review: the candidate has failed");
-    assert!(test.result_of(&commit).starts_with("Failed") && test.message().contains("run `serin abort`"));
+    assert!(test.result_of(&commit).starts_with("Held") && test.message().contains("run `serin abort`"));
     assert_eq!((test.commits("roll back"), test.serving()), (0, [2, 0]));
 
     test.steer("reject", "/status/active/id");
@@ -237,6 +237,7 @@ fn held_for_review() -> (AgentTest, CommitSha) {
     let (_, mut test) = Surroundings::with_app("replicas: 2", steps);
     let cases = "protocol: openai, tests: [{description: polite, turns: [{message: hi}]}, \
                  {description: refunds, required: true, turns: [{message: refund, assert: [{type: contains, value: days}]}]}]";
+    test.metrics.set_answers(Arc::new(|_, message| if message == "hi" { "hello" } else { "I cannot say." }.to_owned()));
     test.write("prod/smoke.yaml", &template(cases));
     let commit = test.release("1.0.0", "2.0.0", 120);
     (test, commit)
@@ -254,7 +255,7 @@ fn approve(test: &AgentTest) {
 fn a_release_that_is_held_for_review_has_no_traffic_until_a_person_approves_it() {
     let (mut test, commit) = held_for_review();
     test.assert_status(AgentHealth::Paused, "held for review: ");
-    assert!(test.result_of(&commit).starts_with("Failed") && test.result_of(&commit).contains("serin resume"));
+    assert!(test.result_of(&commit).starts_with("Held") && test.result_of(&commit).contains("serin resume"));
     let writes = test.cluster.write_log().len();
     test.run_for(30);
     assert_eq!((test.serving(), test.last_outcome().as_str()), ([2, 0], "held"));
@@ -281,7 +282,7 @@ pub(super) fn with_each_record() -> [AgentTest; 5] {
     let (mut outside, mut mistyped) = app();
     outside.begin(&mut mistyped, OutsideFault::MistypedSecret);
     mistyped.restart_app();
-    outside.run_for(&mut mistyped, 10);
+    outside.run_for(&mut mistyped, 200);
     let (_, mut blocked) = app();
     set_fault(&blocked, "deleted", &json!({"templateContains": "bot:1.0.0", "waits": "ErrImagePull"}));
     blocked.release("1.0.0", "rude", 60);

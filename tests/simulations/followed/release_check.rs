@@ -71,7 +71,7 @@ fn a_shared_image_with_which_the_worker_fails_is_reverted_for_both() {
 #[test]
 fn a_worker_that_was_down_before_gets_no_commit_reverted() {
     let mut app = AppTest::followed();
-    app.test.add_pod_fault("worker", json!({"waits": "CreateContainerConfigError"}));
+    app.test.add_pod_fault("worker", json!({"waits": "CreateContainerError"}));
     app.release("1.0 # worker", "1.0.1 # worker", 150);
     app.test.write(APP, &app.test.in_git(APP).replace("1.0.1", "1.0"));
     let commit = app.release("1.0", "2.0", 500);
@@ -149,7 +149,7 @@ pub(super) fn with_each_record() -> [AgentTest; 4] {
     let mut failing = AppTest::in_place("Deployment");
     failing.release("brief", "kind", 10);
     failing.restart(30);
-    failing.test.add_pod_fault("worker", json!({"waits": "CreateContainerConfigError"}));
+    failing.test.add_pod_fault("worker", json!({"waits": "CreateContainerError"}));
     failing.release("1.0 # worker", "1.1 # worker", 150);
     failing.release("1.1 # worker", "1.2 # worker", 10);
 

@@ -15,7 +15,7 @@ use serin_api::duration::{after, elapsed, render_duration};
 use serin_api::pods::created;
 use serin_base::object::short_hash;
 use serin_base::text::{has_same_words, inert};
-use serin_measurement::cases::StableResult;
+use serin_measurement::cases::{FailedCase, StableResult};
 use serin_measurement::request::{ControlCases, ConversationPurpose, Measurement};
 use serin_workload::AgentSide;
 
@@ -230,14 +230,16 @@ pub(super) fn metric_of(agent: &AgentContext<'_>, test: &ControlTest) -> Option<
 /// A case that the running pods fail too counts only if it has failed the candidate.
 fn failed_case(result: &Measurement, test: &ControlTest) -> Option<String> {
     let cases = result.details.cases.as_ref()?;
+    // Without the result of the running pods, because the new pod is "stable" too.
+    let describe = |case: &FailedCase| format!("case \"{}\" failed: {}", case.case, case.assertion);
     if let Some(confirmation) = cases.confirmation.as_ref().filter(|confirmation| confirmation.fails()) {
         let cause = confirmation.loss.as_ref().map(|lost| format!("it {}", lost.loss));
-        let of_case = || cases.failed.first().map(ToString::to_string);
+        let of_case = || cases.failed.first().map(describe);
         return Some(inert(
             &cause.or_else(of_case).unwrap_or_else(|| "it gives no answer to some messages".to_owned()),
         ));
     }
     let mut failed = cases.failed.iter();
     let case = failed.find(|case| case.stable == StableResult::Passed || test.cases.contains(&case.case))?;
-    Some(inert(&format!("case \"{}\" failed: {}", case.case, case.assertion)))
+    Some(inert(&describe(case)))
 }

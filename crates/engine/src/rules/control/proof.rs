@@ -23,6 +23,7 @@ use crate::state::failure::PendingFailure;
 use crate::state::pods::PodRecord;
 use crate::state::recorded::RolloutState;
 use serin_api::pods::created;
+use serin_base::object::ObjectKey;
 use serin_measurement::cases::StableResult;
 use serin_workload::AgentSide;
 
@@ -102,7 +103,10 @@ fn run_stable(
         PodResult::Problem(_, why) if test.pods == Some(PodFailure::Refused) => {
             control.note_problem(agent, ProblemKind::Fails, why);
         }
-        PodResult::Problem(kind, why) => control.note_problem(agent, kind, why),
+        PodResult::Problem(kind, why) => {
+            let suspect = unread_secret(agent).map(|secret| format!("; Secret {} has changed", secret.name));
+            control.note_problem(agent, kind, why + &suspect.unwrap_or_default());
+        }
         PodResult::Passed if control.has_failed() => control.stage = ControlStage::Cleared,
         PodResult::Passed => return judge_pass(agent, failure, control, record),
     }
@@ -141,16 +145,17 @@ fn judge_pass(
     true
 }
 
-/// A Secret that stable's pods have not read. Without a case, a control cannot show that it works.
-fn untested_secret<'a>(
-    agent: &AgentContext<'a>,
-    failure: &PendingFailure,
-) -> Option<&'a serin_base::object::ObjectKey> {
+/// Without a case, a control cannot show that a new Secret works.
+fn untested_secret<'a>(agent: &AgentContext<'a>, failure: &PendingFailure) -> Option<&'a ObjectKey> {
     let test = &failure.evidence.control_test;
     if test.pods.is_some() || metric_of(agent, test).is_some() {
         return None;
     }
-    // The pods that have replaced those of the candidate have served no measurement.
+    unread_secret(agent)
+}
+
+/// A Secret that has changed since the start of stable's oldest pod.
+fn unread_secret<'a>(agent: &AgentContext<'a>) -> Option<&'a ObjectKey> {
     let ready = agent.pods_of(AgentSide::Stable).filter(|pod| pod.state == PodState::Ready);
     agent.changed_secret(ready.map(|pod| created(pod.object)).min()?)
 }
