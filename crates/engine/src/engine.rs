@@ -131,7 +131,7 @@ fn evaluate_canaries(agent: AgentContext<'_>) -> Evaluation {
     let wake_at = wake_at.into_iter().flatten().min();
     let adds_only_measurements = adds_only_measurements(&next.facts, &plan);
     let awaits_fetch = blocked::awaits_fetch(&agent, &next);
-    let secrets_to_read = control::secrets_to_read(&agent);
+    let secrets_to_read = control::secrets_to_read(&agent, &next.state);
     let blames_pods = blames_pods(&agent, &next);
     let Transition { facts, measurements, upcoming, .. } = next;
     Evaluation {

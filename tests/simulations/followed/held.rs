@@ -211,6 +211,23 @@ fn stable_restarts_at_once_if_it_gives_no_answers_or_no_secret_has_changed() {
 }
 
 #[test]
+fn an_outage_of_the_vendor_does_not_release_a_restart_whose_control_has_failed() {
+    let (mut outside, mut test) = app();
+    let pods = test.stable_pods();
+    outside.begin(&mut test, OutsideFault::MistypedSecret);
+    test.restart_app();
+    outside.run_for(&mut test, 200);
+    outside.begin(&mut test, OutsideFault::Vendor);
+    outside.run_for(&mut test, 600);
+    assert_eq!(test.stable_pods(), pods, "{}", test.message());
+
+    outside.end(&mut test, OutsideFault::Vendor);
+    outside.end(&mut test, OutsideFault::MistypedSecret);
+    outside.run_for(&mut test, 60);
+    assert!(test.stable_pods().iter().all(|pod| !pods.contains(pod)), "{}", test.message());
+}
+
+#[test]
 fn a_restart_during_a_rollout_reaches_stable_only_with_a_key_that_works() {
     for is_mistyped in [false, true] {
         let (mut outside, mut test) = app();
@@ -227,6 +244,31 @@ fn a_restart_during_a_rollout_reaches_stable_only_with_a_key_that_works() {
         assert_eq!(restart(&test).is_null(), is_mistyped, "{}", test.message());
         outside.run_for(&mut test, 600);
         assert_eq!(test.versions()[0].contains("2.0.0"), !is_mistyped, "{}", test.message());
+        assert_eq!(test.commits("roll back"), 0);
+    }
+}
+
+#[test]
+fn a_secret_that_changes_after_the_tests_is_tested_before_the_promotion() {
+    for is_mistyped in [false, true] {
+        let (mut outside, mut test) = app();
+        let commit = test.release("1.0.0", "2.0.0", 60);
+        assert_eq!(test.serving(), [1, 1]);
+        if is_mistyped {
+            outside.begin(&mut test, OutsideFault::MistypedSecret);
+            outside.run_for(&mut test, 900);
+            assert!(test.versions()[0].contains("1.0.0"), "{}", test.message());
+            test.assert_result(&commit, "Secret keys has changed");
+            outside.end(&mut test, OutsideFault::MistypedSecret);
+            outside.run_for(&mut test, 900);
+        } else {
+            // A Secret that changes all the time does not keep the release from its end.
+            for _ in 0..15 {
+                write_key(&test);
+                test.run_for(60);
+            }
+        }
+        test.assert_result(&commit, "Live(");
         assert_eq!(test.commits("roll back"), 0);
     }
 }

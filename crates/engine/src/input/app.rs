@@ -247,7 +247,7 @@ fn delete_command(pod: &Pod<'_>) -> String {
 
 /// Whether a running container of a `pod` started before a `change`. A node's clock can be behind,
 /// so the pod must be older than the change too.
-fn started_before(pod: &Pod<'_>, change: Timestamp) -> bool {
+pub(crate) fn started_before(pod: &Pod<'_>, change: Timestamp) -> bool {
     let statuses = pod.object.at("/status/containerStatuses").and_then(|all| all.as_array());
     let mut starts = statuses.into_iter().flatten().filter_map(|status| time(&status["state"]["running"]["startedAt"]));
     created(pod.object) < change && starts.any(|start| start < change)

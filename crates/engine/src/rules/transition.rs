@@ -248,9 +248,9 @@ fn with_overrides(
     //    its failure.
     let (outcome, watch) = background::watch(agent, rollout, outcome, next);
 
-    // 2. A freeze, git or the tool can hold any progress, but never a failure.
+    // 2. A freeze, git, the tool or a new Secret can stop any progress, but never a failure.
     let outcome = held_by(agent, &next.state, rollout, &outcome).map_or(outcome, PhaseOutcome::Stay);
-
+    let outcome = control::untested::replacement(agent, rollout, &outcome).unwrap_or(outcome);
     // 3. A failure from any source waits until it is proven.
     let outcome = before_rollback::review(agent, rollout, outcome, &mut next.state);
 

@@ -282,7 +282,8 @@ fn message(agent: &AgentContext<'_>, next: &Transition, waiting: Option<&str>) -
         next.state.pods.room.filter(|_| next.state.active.is_some() || room::limits_stable(agent, &next.state.pods));
     // That quota may only concern the replaced version.
     let room = room.filter(|_| next.state.pods.inherited.is_none());
-    let room = room.map(|pods| format!("a quota has room for at most {}", counted(pods, "pod")));
+    let room =
+        room.map(|pods| format!("a quota has refused a pod, and Serin has found room for {}", counted(pods, "pod")));
     let sentences = [
         Some(message).filter(|message| !message.is_empty()),
         next.overdue.clone(),

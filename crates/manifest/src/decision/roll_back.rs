@@ -27,6 +27,8 @@ pub enum RollbackReason {
     PromotionReverted,
     /// The traffic routing has another mode. The candidate starts again with it.
     RoutingChanged,
+    /// A Secret has changed since the candidate's pods started. It starts again with new pods.
+    SecretChanged,
     /// A person closed the pull request of its promotion.
     Declined,
     /// A person ran `serin abort`, or opened a pull request that aborts it.
@@ -37,27 +39,32 @@ pub enum RollbackReason {
 
 impl RollbackReason {
     /// The reasons that need no pull request.
-    pub const ALL: [Self; 6] = [
+    pub const ALL: [Self; 7] = [
         Self::PodUnhealthy,
         Self::AnalysisFailed,
         Self::Withdrawn,
         Self::Superseded,
         Self::PromotionReverted,
         Self::RoutingChanged,
+        Self::SecretChanged,
     ];
 
     /// Whether the candidate itself failed, or a person has rejected it. For the other reasons, the
-    /// candidate or the routing has changed, and each evaluation finds the same reason again.
+    /// candidate, a Secret or the routing has changed, and each evaluation finds that again.
     pub fn is_failure(self) -> bool {
         match self {
             Self::PodUnhealthy | Self::AnalysisFailed | Self::Declined | Self::Aborted | Self::Unknown => true,
-            Self::Withdrawn | Self::Superseded | Self::PromotionReverted | Self::RoutingChanged => false,
+            Self::Withdrawn
+            | Self::Superseded
+            | Self::PromotionReverted
+            | Self::RoutingChanged
+            | Self::SecretChanged => false,
         }
     }
 
     /// Whether another rollout follows, so that this is no verdict on the version.
     pub fn is_replacement(self) -> bool {
-        matches!(self, Self::Superseded | Self::RoutingChanged)
+        matches!(self, Self::Superseded | Self::RoutingChanged | Self::SecretChanged)
     }
 
     /// The value of the metric label `reason`.
@@ -69,6 +76,7 @@ impl RollbackReason {
             Self::Superseded => "superseded",
             Self::PromotionReverted => "promotion_reverted",
             Self::RoutingChanged => "routing_changed",
+            Self::SecretChanged => "secret_changed",
             Self::Declined => "declined",
             Self::Aborted => "aborted",
             Self::Unknown => "unknown",
@@ -85,6 +93,7 @@ impl fmt::Display for RollbackReason {
             Self::Superseded => "another version replaced it",
             Self::PromotionReverted => "its promotion was reverted",
             Self::RoutingChanged => "the traffic routing has changed",
+            Self::SecretChanged => "a Secret has changed, so the tests run again",
             Self::Declined => "its promotion was declined",
             Self::Aborted => "a person has aborted it",
             Self::Unknown => "unknown reason",

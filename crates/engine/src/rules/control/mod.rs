@@ -8,10 +8,12 @@
 //! | `pod` | whether the pod starts, stays ready, and passes its cases |
 //! | `proof` | what that means for a failed candidate |
 //! | `restart` | what it means for a restart after a Secret has changed |
+//! | `untested` | what a changed Secret means for the steps of a rollout |
 
 mod pod;
 pub(crate) mod proof;
 pub(crate) mod restart;
+pub(crate) mod untested;
 
 use std::collections::BTreeSet;
 
@@ -65,8 +67,9 @@ impl LonePod {
 }
 
 /// The Secrets whose last writes the evaluation needs, and the world lacks.
-pub(crate) fn secrets_to_read(agent: &AgentContext<'_>) -> BTreeSet<ObjectKey> {
-    let is_needed = agent.state.control().is_some() || restart::may_need_check(agent);
+pub(crate) fn secrets_to_read(agent: &AgentContext<'_>, next: &RolloutState) -> BTreeSet<ObjectKey> {
+    let is_needed =
+        agent.state.control().is_some() || restart::may_need_check(agent) || untested::may_replace(agent, next);
     if !is_needed || agent.world.secret_writes.is_some() {
         return BTreeSet::new();
     }

@@ -11,8 +11,8 @@
 use std::borrow::Cow;
 
 use super::pod::{PodResult, metric_of};
+use super::restart::unread_secret;
 use crate::input::context::AgentContext;
-use crate::input::pod::PodState;
 use crate::rules::outcome::{CandidateFailure, PhaseOutcome};
 use crate::rules::pods::broken::{self, PodEvidence};
 use crate::rules::rollback;
@@ -22,10 +22,8 @@ use crate::state::control::{Control, ControlStage, PodFailure, ProblemKind};
 use crate::state::failure::PendingFailure;
 use crate::state::pods::PodRecord;
 use crate::state::recorded::RolloutState;
-use serin_api::pods::created;
 use serin_base::object::ObjectKey;
 use serin_measurement::cases::StableResult;
-use serin_workload::AgentSide;
 
 /// How often one candidate starts again although no control has failed. It may be broken, and
 /// each start can give it traffic.
@@ -152,12 +150,6 @@ fn untested_secret<'a>(agent: &AgentContext<'a>, failure: &PendingFailure) -> Op
         return None;
     }
     unread_secret(agent)
-}
-
-/// A Secret that has changed since the start of stable's oldest pod.
-fn unread_secret<'a>(agent: &AgentContext<'a>) -> Option<&'a ObjectKey> {
-    let ready = agent.pods_of(AgentSide::Stable).filter(|pod| pod.state == PodState::Ready);
-    agent.changed_secret(ready.map(|pod| created(pod.object)).min()?)
 }
 
 /// Returns whether the candidate has failed again.

@@ -24,7 +24,9 @@ use serin_workload::AgentSide;
 fn requested(agent: &AgentContext<'_>) -> Option<RestartId> {
     let stable = agent.stable_deployment.as_ref().filter(|_| agent.safeguards.maintains_stable)?;
     let finding = agent.state.pods.running.stable_check.as_ref().map(|check| &check.finding);
-    let is_down = stable.ready == 0 || matches!(finding, Some(StableFinding::Down { .. }));
+    // The running pods can recover, and a new pod that has failed is known to be no better.
+    let has_failed_control = open_check(&agent.state).is_some_and(Control::has_failed);
+    let is_down = stable.ready == 0 || matches!(finding, Some(StableFinding::Down { .. })) && !has_failed_control;
     if is_down || stable.digest.as_ref() != Some(&agent.stable.digest) {
         return None;
     }
@@ -37,7 +39,7 @@ pub(super) fn may_need_check(agent: &AgentContext<'_>) -> bool {
 }
 
 /// A Secret that has changed since a ready pod of stable was created.
-fn unread_secret<'a>(agent: &AgentContext<'a>) -> Option<&'a ObjectKey> {
+pub(super) fn unread_secret<'a>(agent: &AgentContext<'a>) -> Option<&'a ObjectKey> {
     let ready = agent.pods_of(AgentSide::Stable).filter(|pod| pod.state == PodState::Ready);
     agent.changed_secret(ready.map(|pod| created(pod.object)).min()?)
 }
