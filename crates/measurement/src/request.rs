@@ -174,7 +174,8 @@ pub enum ConversationPurpose {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ControlCases {
     pub names: BTreeSet<String>,
-    /// Whether they alone show the failure. If not, the control gets some other cases too.
+    /// Whether they alone show the failure. If not, the control gets some other cases too. It gets
+    /// at least one.
     pub is_complete: bool,
 }
 

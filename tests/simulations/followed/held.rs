@@ -100,6 +100,27 @@ fn a_fault_that_ends_just_before_the_control_reverts_nothing() {
 }
 
 #[test]
+fn a_crash_during_an_outage_of_the_vendor_is_no_proof() {
+    let (mut outside, mut test) = app();
+    outside.begin(&mut test, OutsideFault::Vendor);
+    test.release("1.0.0", "crash", 400);
+    assert_eq!(test.commits("roll back"), 0, "{}", test.message());
+    outside.end(&mut test, OutsideFault::Vendor);
+    test.seconds_until(|test| test.commits("roll back") == 1);
+}
+
+#[test]
+fn a_pod_that_waits_for_a_volume_is_held_and_degrades_the_agent_after_the_deadline() {
+    let (_, mut test) = app();
+    set_fault(&test, "volume", &json!({"templateContains": "bot:2.0.0", "waits": "ContainerCreating"}));
+    test.release("1.0.0", "2.0.0", 330);
+    assert!(test.message().contains("held: ") && test.message().contains("a volume"), "{}", test.message());
+    test.run_for(400);
+    test.assert_status(AgentHealth::Degraded, "a volume");
+    assert_eq!(test.commits("roll back"), 0);
+}
+
+#[test]
 fn an_image_of_stable_that_the_registry_has_deleted_is_no_evidence_against_a_prompt() {
     let (_, mut test) = app();
     set_fault(&test, "deleted", &json!({"waits": "ErrImagePull"}));

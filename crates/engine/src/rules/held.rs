@@ -34,6 +34,9 @@ use serin_workload::AgentSide;
 /// Most pods that Kubernetes cannot start at once run after its next attempt.
 const POD_PATIENCE: SignedDuration = SignedDuration::from_secs(20);
 
+/// A pod shows no error while it waits for a volume, and looks like one that pulls a large image.
+const PULL_PATIENCE: SignedDuration = SignedDuration::from_mins(4);
+
 /// Tests wait a minute after a burst of errors, and the candidate may then fail.
 const MEASUREMENT_PATIENCE: SignedDuration = SignedDuration::from_mins(2);
 
@@ -120,8 +123,8 @@ fn find(agent: &AgentContext<'_>, next: &mut Transition) -> Option<Hold> {
             let message = reason.to_string();
             return Some(Hold { kind: HoldKind::Review, message, since: agent.now });
         }
-        Some(WaitReason::OtherFault(OtherFault::Outside { is_error: true, .. })) if !room::is_being_freed(agent) => {
-            (next.state.pods.timers.deadline_stopped.since()?, POD_PATIENCE)
+        Some(WaitReason::OtherFault(OtherFault::Outside { is_error, .. })) if !room::is_being_freed(agent) => {
+            (next.state.pods.timers.deadline_stopped.since()?, if *is_error { POD_PATIENCE } else { PULL_PATIENCE })
         }
         Some(WaitReason::CannotMeasure { since, .. }) => (*since, MEASUREMENT_PATIENCE),
         // A review outlasts other waits, such as that for git.

@@ -149,7 +149,8 @@ fn select_for_control(cases: &mut Vec<TestCase>, failed: &ControlCases) {
     cases.retain(TestCase::may_repeat);
     cases.sort_by_key(|case| !has_failed(case));
     let named = cases.iter().filter(|case| has_failed(case)).count();
-    cases.truncate(if failed.is_complete && named > 0 { named } else { named.max(CASES_OF_CONTROL) });
+    let is_enough = failed.is_complete && (named > 0 || failed.names.is_empty());
+    cases.truncate(named.max(if is_enough { 1 } else { CASES_OF_CONTROL }));
 }
 
 /// How the cases differ from their files. `serin check` cannot say that for a ConfigMap that is

@@ -219,7 +219,7 @@ fn time_to_stay_ready(test: &ControlTest, pod: &Pod<'_>, has_cases: bool) -> Sig
 
 /// The metric whose cases the pod gets. `None`: it only has to start.
 pub(super) fn metric_of(agent: &AgentContext<'_>, test: &ControlTest) -> Option<Metric> {
-    if test.pods.is_some_and(|pods| !matches!(pods, PodFailure::Unstable { .. })) {
+    if test.pods == Some(PodFailure::Refused) {
         return None;
     }
     let templates = agent.rollout_spec()?.analyses().filter_map(|(_, step)| find_template(agent, step).ok());

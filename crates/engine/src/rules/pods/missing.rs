@@ -11,6 +11,7 @@ use crate::state::stability::with_restarts;
 use serin_api::conditions::{ConditionType, Reason};
 use serin_api::duration::{after, elapsed};
 use serin_api::pods::{time, why_failing};
+use serin_api::start_fault::StartFault;
 use serin_api::version::without_pod_values;
 use serin_api::workload::stable_name;
 use serin_base::object::{Kind, Object};
@@ -185,6 +186,10 @@ fn of_pod(pod: &Pod<'_>, pods: &str) -> Option<MissingPods> {
         Some([reason, message]) => failing(&format!("do not start ({reason})"), message),
         None if pod.state == PodState::Down => {
             failing(&format!("are no longer ready: {}", with_restarts(&pod.failed_probe(), pod.restarts)), "")
+        }
+        None if StartFault::of(pod.object) == Some(StartFault::Outside) => {
+            let words = "they wait for an image, a volume or the network; `kubectl describe pod` shows which";
+            missing(Reason::PodsNotReady, "are not ready", words)
         }
         None => {
             missing(Reason::PodsNotReady, "are not ready", pod.awaited_probe().as_deref().unwrap_or(message("Ready")))

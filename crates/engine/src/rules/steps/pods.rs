@@ -13,7 +13,7 @@ use crate::rules::pods;
 use crate::rules::pods::{broken, room};
 use crate::rules::waiting::{OtherFault, Wait, WaitReason};
 use crate::state::active::{ActiveRollout, PodProgress};
-use crate::state::control::ControlTest;
+use crate::state::control::{ControlTest, PodFailure};
 use crate::state::failure::{Explanation, FailureEvidence};
 use crate::state::pods::PodRecord;
 use serin_api::conditions::ConditionType;
@@ -178,7 +178,10 @@ fn failure_evidence(agent: &AgentContext<'_>, record: &PodRecord) -> FailureEvid
     let versions = [&record.failures.candidate, &record.failures.stable];
     let is_shared = versions.iter().all(|pods| pods.instability.as_ref().is_some_and(|found| found.restarts > 0));
     let stable = if is_shared { StableResult::Failed } else { StableResult::Unknown };
-    let control_test = ControlTest { pods: Some(broken::failure(agent, record)), ..ControlTest::NONE };
+    let pods = broken::failure(agent, record);
+    // A pod that has never served has failed no case. But it may need a backend that is down.
+    let has_all_cases = !matches!(pods, PodFailure::Unstable { .. });
+    let control_test = ControlTest { pods: Some(pods), has_all_cases, ..ControlTest::NONE };
     FailureEvidence { stable, control_test, ..FailureEvidence::NONE }
 }
 
