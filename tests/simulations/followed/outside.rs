@@ -25,6 +25,11 @@ pub(super) enum OutsideFault {
 }
 
 impl OutsideFault {
+    /// The name of its PodFault. Only a pod that has its image can miss the database.
+    fn name(self) -> &'static str {
+        if matches!(self, Self::Database) { "unreachable" } else { "outside" }
+    }
+
     pub(super) const ALL: [Self; 9] = [
         Self::Registry,
         Self::Webhook,
@@ -88,11 +93,11 @@ impl Surroundings {
             OutsideFault::DeadWatches => return test.cluster.silence_watches((AGENT_LABEL, "agent")),
             OutsideFault::ClockJump => return test.clock.jump(SignedDuration::from_mins(15)),
         };
-        set_fault(test, "outside", &of_pods);
+        set_fault(test, fault.name(), &of_pods);
     }
 
     pub(super) fn end(&mut self, test: &mut AgentTest, fault: OutsideFault) {
-        let of_pods = key(Kind::from_api_version("simulation.serin.dev/v1alpha1", "PodFault"), "outside");
+        let of_pods = key(Kind::from_api_version("simulation.serin.dev/v1alpha1", "PodFault"), fault.name());
         match fault {
             OutsideFault::Registry | OutsideFault::Webhook | OutsideFault::Policy | OutsideFault::Database => {
                 test.cluster.end_pod_fault(&of_pods);
@@ -100,7 +105,7 @@ impl Surroundings {
             OutsideFault::FullNodes => {
                 test.set_node_room(100);
                 // The scheduler tries again.
-                set_fault(test, "outside", &json!({}));
+                set_fault(test, fault.name(), &json!({}));
                 test.cluster.end_pod_fault(&of_pods);
             }
             OutsideFault::MistypedSecret => {

@@ -116,8 +116,12 @@ fn advance_deployments(state: &mut ClusterState, now: Timestamp) -> Option<Times
 
 /// See [`super::SimulatedCluster::end_pod_fault`].
 pub(super) fn end_pod_fault(state: &mut ClusterState, fault: &ObjectKey, now: Timestamp) {
+    let remaining = PodFault::all(state, &fault.namespace);
     for (key, workload) in state.workloads.iter_mut().filter(|(key, _)| key.namespace == fault.namespace) {
-        workload.pods_mut().for_each(|pod| pod.end_fault(&fault.name, now));
+        for set in &mut workload.sets {
+            let next = PodFault::of_template(&remaining, &set.template);
+            set.pods.iter_mut().for_each(|pod| pod.end_fault(&fault.name, &next, now));
+        }
         // A ReplicaSet whose pods are refused waits for its next attempt.
         if workload.refusal.is_none() {
             state.dirty.insert(key.clone(), now);

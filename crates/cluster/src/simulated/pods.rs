@@ -162,15 +162,18 @@ impl SimulatedPod {
         self.ready_at.take_if(|_| self.fault.waits.is_some());
     }
 
-    /// Lets the next start of its container succeed, if it has the fault with this `name`.
-    pub(super) fn end_fault(&mut self, name: &str, now: Timestamp) {
+    /// Ends its fault, if that has this `name`. A container that has never run gets the `next` one.
+    pub(super) fn end_fault(&mut self, name: &str, next: &PodFault, now: Timestamp) {
         if self.fault.name != name {
             return;
         }
         // A container that waits for its restart has no outage after that.
         self.fault.times = Some(0);
-        if self.fault.waits.take().is_some() && self.is_scheduled() {
-            self.schedule(now);
+        if self.fault.waits.is_some() {
+            self.fault = next.clone();
+            if self.is_scheduled() {
+                self.schedule(now);
+            }
         }
     }
 
