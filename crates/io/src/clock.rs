@@ -26,6 +26,7 @@ impl Clock for SystemClock {
         Timestamp::now()
     }
 
+    #[expect(clippy::disallowed_methods, reason = "everything else asks a Clock")]
     fn jumped(&self) -> SignedDuration {
         static START: LazyLock<(Timestamp, Instant)> = LazyLock::new(|| (SystemClock.now(), Instant::now()));
         let (shown, instant) = *START;
