@@ -165,10 +165,11 @@ fn suspended_time_counts_for_no_deadline_and_git_cannot_suspend() {
     test.annotate_live("suspend", "true");
     test.run_for(1200);
     test.annotate_live("suspend", Value::Null);
-    for rollbacks in [0, 1] {
+    for has_failed in [false, true] {
         test.run_for(7);
-        assert_eq!(test.commits("roll back"), rollbacks, "{}", test.message());
+        assert_eq!(test.message().contains("before the rollback"), has_failed, "{}", test.message());
     }
+    assert!(test.seconds_until(|test| test.commits("roll back") == 1) <= 15);
 }
 
 #[test]

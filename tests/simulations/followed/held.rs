@@ -57,7 +57,8 @@ fn a_good_release_is_held_during_an_outside_fault_and_goes_live_when_it_ends() {
         let is_told = inbox.attempts.lock().iter().any(|(told, _)| told.detail.contains("held: "));
         assert!(is_told, "{fault:?}");
 
-        outside.run_for(&mut test, 400);
+        // The deadline counts from the failure of the control, which takes up to three minutes.
+        outside.run_for(&mut test, 480);
         test.assert_status(AgentHealth::Degraded, words);
         test.assert_result(&commit, "Pending(\"held: ");
 

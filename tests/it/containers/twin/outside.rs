@@ -24,7 +24,7 @@ impl Twins {
         let status = self.serin(&["status", AGENT]).stdout;
         assert!(status.contains("held: "), "{status}");
         let waited = self.serin(&["wait", AGENT, "--in-cluster", "--timeout=2s"]);
-        assert!(waited.code == 6 && waited.stderr.contains("held: "), "{}: {}", waited.code, waited.stderr);
+        assert!(waited.code == 6 && waited.stdout.contains("held: "), "{}: {}", waited.code, waited.stdout);
     }
 
     async fn write_key(&self, key: &str) {

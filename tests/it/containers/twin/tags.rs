@@ -33,8 +33,9 @@ async fn a_floating_tag_is_guarded() {
 #[ignore = "needs a node"]
 async fn an_image_that_a_restarted_container_pulls_does_not_become_stable() {
     let twins = Twins::start("twin-drift", "latest").await;
-    twins.registry.push("latest", BROKEN_MODEL);
-    twins.compare("floating tag, crash after a bad push", Limit::Recovery, State::Rejected(FIRST), twins.crash()).await;
+    twins.registry.push("latest", "1.1.0");
+    let pinned = State::Pinned { stable: FIRST, plain: "1.1.0" };
+    twins.compare("floating tag, crash after a push", Limit::PodRace, pinned, twins.crash()).await;
 }
 
 #[tokio::test]

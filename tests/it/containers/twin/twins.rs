@@ -121,6 +121,8 @@ impl Twins {
         self.manifests = with_one_case(&self.manifests, forbidden);
         let case = format!("            - turns: [{{ message: {message}, assert: [{forbidden}] }}]\n");
         self.manifests += &case;
+        // A test in which all messages get one text sees nothing, and holds each release.
+        self.manifests += "            - turns: [{ message: Say something else. Change nothing. }]\n";
         self.set_pace(Pace::Generated).await;
         self
     }
