@@ -69,10 +69,15 @@ async fn a_bad_release_is_held_during_a_stuck_promotion() {
 /// The pod of the promotion uses the quota, so it has to go first.
 #[tokio::test]
 #[ignore = "needs a node"]
-async fn a_fix_gets_the_quota_of_a_stuck_promotion() {
+async fn a_fix_that_needs_the_quota_of_the_only_pod_is_held() {
     let twins = with_stuck_promotion("twin-stuck-quota").await;
     // The plain app has no room for a rolling update.
     twins.plain.kubectl(&["delete", "quota", "storage"]);
-    let fix = async { twins.release(&[("tag", "1.2.0"), ("storage", "5Mi")]) };
-    twins.compare("fix that needs the same quota", Limit::Detection, State::Healthy("1.2.0"), fix).await;
+    let fix = async {
+        twins.release(&[("tag", "1.2.0"), ("storage", "5Mi")]);
+        let is_held = || async { twins.serin(&["status", AGENT]).stdout.contains("held: ") };
+        twins.site.until("the fix is held", is_held).await;
+        twins.guarded.kubectl(&["delete", "quota", "storage"]);
+    };
+    twins.compare("fix that needs the same quota", Limit::Zero, State::Healthy("1.2.0"), fix).await;
 }
