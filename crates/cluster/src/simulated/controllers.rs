@@ -9,13 +9,11 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
 use super::apply::seconds;
-use super::pods::{PodFault, SimulatedGate, SimulatedPod, with_owner};
+use super::pods::{PodFault, SimulatedGate, SimulatedPod, scripted_key, with_owner};
 use super::room::{self, QuotaRefusal, TerminatingPod};
 use super::store::ClusterState;
 use super::{PodView, gateway};
-use serin_api::names::CONTROL_PREFIX;
 use serin_api::names::{AGENT_LABEL, TRACK_LABEL, TRAFFIC_GATE, VERSION_ANNOTATION, WORKLOAD_LABEL};
-use serin_api::workload::stable_name;
 use serin_api::workload::{STATEFUL_SET, TESTED_KINDS, has_traffic_gate};
 use serin_base::object::{Kind, Object, ObjectKey, Part};
 
@@ -276,16 +274,6 @@ fn schedule(workload: &mut DeploymentState, places: Option<usize>, now: Timestam
         places.saturating_sub(workload.pods().filter(|pod| pod.is_scheduled()).count() + deleted.count())
     });
     workload.pods_mut().filter(|pod| !pod.is_scheduled()).take(free).for_each(|pod| pod.schedule(now));
-}
-
-/// The Deployment whose script the pods of a `live` one follow. A control is a pod of stable.
-fn scripted_key(state: &ClusterState, key: &ObjectKey, live: &Object) -> ObjectKey {
-    let is_control = live.annotation(VERSION_ANNOTATION).is_some_and(|version| version.starts_with(CONTROL_PREFIX));
-    let agent = key.name.strip_suffix("-canary").filter(|_| is_control);
-    match agent.and_then(|name| state.current(&ObjectKey::new(Kind::AGENT_RUNTIME, &key.namespace, name))) {
-        Some(agent) => ObjectKey::new(Kind::DEPLOYMENT, &key.namespace, stable_name(&agent)),
-        None => key.clone(),
-    }
 }
 
 /// Lets the pods that a Deployment has deleted terminate.

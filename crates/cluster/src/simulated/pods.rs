@@ -13,7 +13,8 @@ use super::PodBehaviour;
 use super::apply::seconds;
 use super::store::ClusterState;
 use serin_api::duration::after;
-use serin_api::names::{REVISION_HASH_LABEL, TEMPLATE_HASH_LABEL, TRAFFIC_GATE};
+use serin_api::names::{CONTROL_PREFIX, REVISION_HASH_LABEL, TEMPLATE_HASH_LABEL, TRAFFIC_GATE, VERSION_ANNOTATION};
+use serin_api::workload::stable_name;
 use serin_base::object::{ImageRef, Kind, Object, ObjectKey};
 
 /// The delay of the kubelet before the second restart. It doubles for each further one.
@@ -92,6 +93,16 @@ impl PodFault {
     /// The first of `faults` that applies to the pods of a template.
     pub(super) fn of_template(faults: &[Self], template: &Value) -> Self {
         faults.iter().find(|it| template.to_string().contains(&it.template_contains)).cloned().unwrap_or_default()
+    }
+}
+
+/// The Deployment whose script the pods of a `live` one follow. A control is a pod of stable.
+pub(super) fn scripted_key(state: &ClusterState, key: &ObjectKey, live: &Object) -> ObjectKey {
+    let is_control = live.annotation(VERSION_ANNOTATION).is_some_and(|version| version.starts_with(CONTROL_PREFIX));
+    let agent = key.name.strip_suffix("-canary").filter(|_| is_control);
+    match agent.and_then(|name| state.current(&ObjectKey::new(Kind::AGENT_RUNTIME, &key.namespace, name))) {
+        Some(agent) => ObjectKey::new(Kind::DEPLOYMENT, &key.namespace, stable_name(&agent)),
+        None => key.clone(),
     }
 }
 
