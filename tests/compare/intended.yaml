@@ -319,3 +319,14 @@
     old: 'status: step 1: setWeight 25'
     new: 'available pods: stable 4 x 1.2.0'
     diverges: true
+  - why: With the preset, a control runs before the rollback.
+    note: on one with a rollback or a hold under the preset
+    kind: scenario
+    old: 'Serin pushes: roll back .*|status: auto-rollback: .*'
+    new: 'status: .*waiting for a new pod of stable to pass before the rollback.*|the Service selects only stable|available pods: .*'
+    diverges: true
+  - why: A release that waits for an outside fault is held.
+    note: on one with a rollback or a hold under the preset
+    kind: scenario
+    old: '\(absent\)'
+    new: 'status: step \d+: [^:]*: held: .*'
