@@ -69,6 +69,7 @@ fn the_metrics_of_the_omnia_operator_have_its_names_types_and_labels() {
     omnia_rollout_rollbacks_total{namespace="shop",agentruntime="support",reason="pod_unhealthy"} 1
     omnia_rollout_rollbacks_total{namespace="shop",agentruntime="support",reason="promotion_reverted"} 0
     omnia_rollout_rollbacks_total{namespace="shop",agentruntime="support",reason="routing_changed"} 0
+    omnia_rollout_rollbacks_total{namespace="shop",agentruntime="support",reason="secret_changed"} 0
     omnia_rollout_rollbacks_total{namespace="shop",agentruntime="support",reason="superseded"} 0
     omnia_rollout_rollbacks_total{namespace="shop",agentruntime="support",reason="withdrawn"} 0
     omnia_rollout_step_duration_seconds_bucket{le="+Inf",namespace="shop",agentruntime="support",step_type="pause"} 1
