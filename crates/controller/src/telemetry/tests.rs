@@ -197,9 +197,16 @@ fn logged(format: LogFormat, level: LogLevel, is_terminal: bool) -> String {
     let writer = buffer.clone();
     let settings = LogSettings { format, level };
     let subscriber = subscriber(&settings, is_terminal, move || writer.clone()).unwrap();
-    tracing::subscriber::with_default(subscriber, || report_rollouts(&agent("support"), &Metrics::new()));
+    with_log(subscriber, || report_rollouts(&agent("support"), &Metrics::new()));
     let bytes = buffer.0.lock().clone();
     String::from_utf8(bytes).unwrap()
+}
+
+/// With only one subscriber, `tracing` lets the thread that first reaches an event decide whether
+/// it is enabled. That can be another test, which has no subscriber.
+fn with_log(subscriber: impl tracing::Subscriber + Send + Sync + 'static, run: impl FnOnce()) {
+    let _second = tracing::Dispatch::new(tracing::subscriber::NoSubscriber::default());
+    tracing::subscriber::with_default(subscriber, run);
 }
 
 #[test]
@@ -227,7 +234,7 @@ fn a_problem_in_a_manifest_is_logged_once() {
     let settings = LogSettings { format: LogFormat::Text, level: LogLevel::Info };
     let subscriber = subscriber(&settings, false, move || writer.clone()).unwrap();
     let (source, desired) = (SourceName::new("prod"), one_of_six_is_invalid());
-    tracing::subscriber::with_default(subscriber, || {
+    with_log(subscriber, || {
         for (commit, before) in [("c1", None), ("c2", Some(&desired))] {
             event::source::manifests_loaded(&Metrics::new(), &source, &CommitSha::new(commit), &desired, before);
         }
@@ -264,7 +271,7 @@ fn a_value_from_elsewhere_cannot_begin_a_line_or_control_the_terminal() {
     let settings = LogSettings { format: LogFormat::Text, level: LogLevel::Info };
     let subscriber = subscriber(&settings, false, move || writer.clone()).unwrap();
     let hostile = "\"x\"\n2026-01-01 INFO promoted\u{1b}[2J";
-    tracing::subscriber::with_default(subscriber, || {
+    with_log(subscriber, || {
         tracing::warn!(error = %hostile, version = %"\u{1b}[2J", "{hostile}");
     });
     let text = String::from_utf8(buffer.0.lock().clone()).unwrap();
