@@ -1,4 +1,4 @@
-//! `serin resume`: ends a pause, or an analysis whose verdict is undecided.
+//! `serin resume`: ends a pause, or approves a release that is held for review.
 
 use crate::cli::commit;
 use crate::cli::commit::{AgentInGit, CommitArgs, DuringFreeze, PlannedCommit, SteeringCommand, nothing_to_do};
@@ -42,8 +42,8 @@ pub fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
     let step = number.checked_sub(1).and_then(|index| steps.get(index));
     match step {
         Some(Step::Pause(_)) => {}
-        // Its verdict is undecided.
-        Some(Step::Analysis(_)) if rollout.is_paused => {}
+        // It waits for a review.
+        Some(_) if rollout.is_paused => {}
         Some(step) => {
             let message = format!("{key} is not paused: step {number} of {} is {step}", steps.len());
             let is_analysis = matches!(step, Step::Analysis(_));
@@ -60,7 +60,9 @@ pub fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
         Some(hold) => format!("but the rollout waits for {hold}. After that,"),
         None => "and".to_owned(),
     };
-    let effect = format!("the pause ends, {then} {candidate} {}", next(rollout, &steps, number));
+    let is_review = status.waits_for.as_ref().is_some_and(|waits_for| waits_for.reason == WaitCause::Undecided);
+    let ending = if is_review { "the review is approved" } else { "the pause ends" };
+    let effect = format!("{ending}, {then} {candidate} {}", next(rollout, &steps, number));
     let has_checks = steps.iter().skip(number).any(|step| !matches!(step, Step::SetWeight(_)));
     let hint = has_checks.then_some(PROMOTE_HINT);
     let is_watched = agent.manifest.at("/spec/rollout/backgroundAnalysis/0").is_some();

@@ -55,6 +55,9 @@ pub const PROGRESS_DEADLINE_ANNOTATION: &str = "serin.dev/progress-deadline";
 pub const DRAIN_TIMEOUT_ANNOTATION: &str = "serin.dev/drain-timeout";
 /// Annotation on AgentRuntimes: how long a load balancer needs to register a pod, a Go duration.
 pub const REGISTRATION_DELAY_ANNOTATION: &str = "serin.dev/registration-delay";
+/// Annotation on AgentRuntimes: with [`LOGS_IGNORE`], Serin reads no logs of its pods.
+pub const LOGS_ANNOTATION: &str = "serin.dev/logs";
+pub const LOGS_IGNORE: &str = "ignore";
 /// Annotation on pods: when `kubectl rollout restart` has asked for them.
 pub const RESTARTED_AT_ANNOTATION: &str = "kubectl.kubernetes.io/restartedAt";
 /// Annotation on live AgentRuntimes: aborts a rollout. The value is its id, and then a reason.

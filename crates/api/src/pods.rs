@@ -118,3 +118,14 @@ pub fn owns_pod(workload: &ObjectKey, pod: &Object) -> bool {
     let owners = pod.at("/metadata/ownerReferences").and_then(|owners| owners.as_array());
     owners.into_iter().flatten().any(|owner| owner["kind"] == kind && owner["name"] == *name)
 }
+
+/// The part of a container's log to read.
+#[derive(Clone, Copy, Debug)]
+pub struct LogWindow<'a> {
+    pub pod: &'a str,
+    pub container: &'a str,
+    pub since: jiff::Timestamp,
+    /// How many of the newest lines.
+    pub lines: usize,
+    pub bytes: usize,
+}

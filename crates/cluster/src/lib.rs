@@ -19,6 +19,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures::stream::BoxStream;
 
+use serin_api::pods::LogWindow;
 use serin_base::ids::Uid;
 use serin_base::object::{Apply, EventRecord, Kind, MergePatch, Object, ObjectKey};
 
@@ -122,6 +123,11 @@ pub trait ClusterReader: Send + Sync {
     /// A token for an existing ServiceAccount, which only `audience` accepts.
     async fn token(&self, account: &ObjectKey, _audience: &str) -> Result<String, ClusterError> {
         Err(ClusterError::NotServed { kind: account.kind.clone() })
+    }
+
+    /// Lines of a container's log, each with its time.
+    async fn log(&self, _namespace: &str, _window: LogWindow<'_>) -> Result<String, ClusterError> {
+        Err(ClusterError::NotServed { kind: Kind::POD })
     }
 
     /// The keys of objects that change from now on. Keys may repeat, and every key of a kind may

@@ -18,6 +18,7 @@ use serin_base::ids::{CommitSha, Digest, RolloutId};
 use serin_base::text::shorten;
 use serin_manifest::decision::RollbackReason;
 use serin_measurement::profile::ComparedProfiles;
+use serin_measurement::review::FigureChange;
 
 /// How many commits of each kind a release lists. The others are found by their ancestry.
 const MAX_COMMITS: usize = 20;
@@ -46,7 +47,8 @@ pub(crate) fn update(agent: &AgentContext<'_>, next: &mut Transition) {
         if let Fact::Measured { rollout, measurement, .. } = fact
             && let Some(profiles) = measurement.profiles()
         {
-            note_profiles(&mut state.releases, rollout, profiles);
+            let review = measurement.confirmation().map(|found| found.review.as_slice()).unwrap_or_default();
+            note_profiles(&mut state.releases, rollout, profiles, review);
         }
     }
 }
@@ -272,7 +274,7 @@ fn outcome_of_stable(agent: &AgentContext<'_>, state: &RolloutState, release: &R
 }
 
 /// Of several metrics, the one with the most cases counts.
-fn note_profiles(releases: &mut [Release], rollout: &RolloutId, profiles: &ComparedProfiles) {
+fn note_profiles(releases: &mut [Release], rollout: &RolloutId, profiles: &ComparedProfiles, review: &[FigureChange]) {
     let Some(index) = releases.iter().rposition(|release| release.rollout.as_ref() == Some(rollout)) else { return };
     let (earlier, later) = releases.split_at_mut(index);
     let release = &mut later[0];
@@ -281,11 +283,10 @@ fn note_profiles(releases: &mut [Release], rollout: &RolloutId, profiles: &Compa
     }
     let stable = earlier.iter_mut().rfind(|release| release.outcome.went_live());
     // A version without a rollout is first measured beside the next one.
-    let of_stable = stable.and_then(|stable| {
+    if let Some(stable) = stable {
         stable.profile = stable.profile.take().or(profiles.stable.clone());
-        stable.profile.as_ref()
-    });
-    let compared = profiles.stable.as_ref().or(of_stable);
-    release.large_changes = compared.map(|stable| profiles.candidate.large_changes(stable)).unwrap_or_default();
+    }
+    let large = review.iter().filter(|change| change.is_large());
+    release.large_changes = large.filter_map(|change| change.figure.in_profile()).collect();
     release.profile = Some(profiles.candidate.clone());
 }

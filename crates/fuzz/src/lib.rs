@@ -3,6 +3,7 @@
 pub mod conversations;
 pub mod duration;
 pub mod edit;
+pub mod logs;
 pub mod manifest;
 pub mod webhook;
 

@@ -7,7 +7,7 @@ use std::fs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 
-use crate::{conversations, duration, edit, manifest, webhook};
+use crate::{conversations, duration, edit, logs, manifest, webhook};
 
 /// Pieces that mean something to the readers.
 const WORDS: [&str; 28] = [
@@ -139,6 +139,11 @@ fn edits_of_any_file_change_exactly_what_they_say() {
 #[test]
 fn any_file_of_test_conversations_is_read_or_refused() {
     hold("conversations", 30, conversations::holds);
+}
+
+#[test]
+fn no_text_of_a_log_is_kept() {
+    hold("logs", 300, logs::holds);
 }
 
 #[test]

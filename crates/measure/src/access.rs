@@ -6,6 +6,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 
 use super::{Credentials, FinishedConversations, SessionApi};
+use serin_api::pods::LogWindow;
 use serin_base::object::Object;
 use serin_workload::AgentSide;
 
@@ -20,6 +21,9 @@ pub trait MeasurementAccess: Send + Sync {
 
     /// The pods of one version.
     async fn pods(&self, side: AgentSide) -> Result<Vec<Arc<Object>>, String>;
+
+    /// Lines of a pod's log, each with its time. Empty if the pod is gone.
+    async fn log(&self, window: LogWindow<'_>) -> Result<String, String>;
 
     /// The conversations that earlier attempts at this measurement have finished.
     fn finished(&self) -> &FinishedConversations;

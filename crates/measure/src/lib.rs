@@ -7,6 +7,7 @@
 //! | `discovery` | what `serin init` reads from Prometheus |
 //! | `oidc` | the signing keys of an OIDC issuer |
 //! | `connections` | the open connections of pods |
+//! | `logs` | the kinds of errors in the logs of pods |
 //! | `client` | sends a request, with limits on time, size and number |
 //! | `port_forward` | sends a request to a pod through the API server |
 //! | `addresses` | which addresses a template may name |
@@ -24,6 +25,7 @@ mod connections;
 pub mod conversation;
 mod credentials;
 mod discovery;
+pub mod logs;
 mod no_value;
 mod oidc;
 mod places;
@@ -158,9 +160,11 @@ impl HttpMetricSource {
                 self.ask(query, access::credentials(access, credentials.as_deref()).await?.as_ref()).await
             }
             MeasuredQuantity::Conversations(conversations) => {
-                let observed = conversation::measure(self, &request.target, conversations, access).await;
+                let tests = Box::pin(conversation::measure(self, &request.target, conversations, access));
+                let observed = conversation::logged_errors::reviewed(conversations.logs.as_ref(), access, tests).await;
                 clean(observed, str::to_owned)
             }
+            MeasuredQuantity::Logs(logs) => Ok(logs::measure(logs, access).await),
             MeasuredQuantity::Connections(side) => {
                 Ok(connections::of_pods(self, &access.pods(*side).await?).await?.into())
             }

@@ -8,7 +8,9 @@ use parking_lot::Mutex;
 
 use super::no_value::NoValue;
 use crate::access::credentials;
+use crate::conversation::logged_errors::reviewed;
 use crate::conversation::{CaseScript, ConversationParties, ErrorBursts, RequestCounts, Respondent, stable_check};
+use crate::logs;
 use crate::source::{MeasurementAttempt, MetricSource, into_attempt};
 use crate::{MeasurementAccess, Observation, Places};
 use serin_api::analysis::MetricQuery;
@@ -92,6 +94,7 @@ impl SimulatedMetrics {
     ) -> Result<Observation, NoValue> {
         if let Some(reply) = self.stable_reply.lock().clone()
             && request.target.run.is_none()
+            && !matches!(request.quantity, MeasuredQuantity::Logs(_))
         {
             return Ok(stable_check::observation(reply));
         }
@@ -109,7 +112,8 @@ impl SimulatedMetrics {
                 let bursts = ErrorBursts::Counted;
                 let parties = ConversationParties { candidate: &candidate, stable: &stable, judge: None, bursts };
                 let limits = &Places::new(1);
-                return parties.converse(&request.target, cases, access.finished(), limits).await;
+                let tests = Box::pin(parties.converse(&request.target, cases, access.finished(), limits));
+                return reviewed(cases.logs.as_ref(), access, tests).await;
             }
             // The values of the script are those of candidates.
             (MeasuredQuantity::Conversations(cases), None)
@@ -118,6 +122,7 @@ impl SimulatedMetrics {
                 return Ok(stable_check::observation(StableReply::Answered));
             }
             (MeasuredQuantity::Conversations(cases), None) => cases.draws,
+            (MeasuredQuantity::Logs(request), _) => return Ok(logs::measure(request, access).await),
             (MeasuredQuantity::Connections(side), _) => {
                 access.pods(*side).await?;
                 return Ok(no_connections().into());

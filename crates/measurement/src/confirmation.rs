@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cases::MAX_NAMED;
 use crate::response_changes::ResponseChanges;
+use crate::review::{FigureChange, large_changes};
 use serin_api::analysis::confirm::{CaseFinding, CaseTries, ExcessMisses};
 use serin_api::analysis::responses::ConfirmedLoss;
 use serin_base::text::counted;
@@ -32,6 +33,9 @@ pub struct Confirmation {
     pub loss: Option<ConfirmedLoss>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub changes: Option<ResponseChanges>,
+    /// The figures that have changed, the largest change first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub review: Vec<FigureChange>,
     /// Set if the candidate has not failed, but the test could hardly have shown a failure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub blind: Option<Blindness>,
@@ -116,7 +120,7 @@ impl Confirmation {
             }
             None => {}
         }
-        let case = self.held_case()?;
+        let Some(case) = self.held_case() else { return large_changes(&self.review).filter(|_| !self.fails()) };
         let required = if case.required { "required " } else { "" };
         Some(if case.finding == CaseFinding::Unanswered {
             format!("{required}{case}; it is untested, and an edit of the tests runs it again")
@@ -163,7 +167,9 @@ impl fmt::Display for Confirmation {
         }
         let has_failure = self.cases.iter().any(|case| case.finding.is_failure());
         let named = self.cases.iter().filter(|case| case.finding.is_failure() || !has_failure);
-        named.take(MAX_NAMED).try_for_each(|case| write!(f, "; {case}"))
+        named.take(MAX_NAMED).try_for_each(|case| write!(f, "; {case}"))?;
+        // A change of all answers can be why a case fails.
+        large_changes(&self.review).iter().try_for_each(|changes| write!(f, "; {changes}"))
     }
 }
 

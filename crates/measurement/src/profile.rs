@@ -10,15 +10,6 @@ use serin_base::defaults::is_default;
 /// Each of an agent's releases stores its parts.
 const MAX_PARTS: usize = 12;
 
-/// A figure has changed much if it has doubled or halved.
-const LARGE_FACTOR: f64 = 2.0;
-
-/// A smaller difference in latency is noise, whatever its factor.
-const LARGE_SECONDS: f64 = 1.0;
-
-/// A tool or a list in fewer answers can be chance.
-const MIN_COUNT: f64 = 3.0;
-
 /// What a version has responded in the first try of each case.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -112,46 +103,9 @@ impl ResponseProfile {
             ProfileFigure::Tools => per_case(self.cases_with_tools),
         }
     }
-
-    /// The figures that have at least doubled or halved since an `earlier` profile.
-    pub fn large_changes(&self, earlier: &Self) -> BTreeSet<ProfileFigure> {
-        let is_large = |figure: &ProfileFigure| {
-            let Some((new, old)) = self.value(*figure).zip(earlier.value(*figure)) else { return false };
-            let least_difference = match figure {
-                ProfileFigure::Tokens => 1.0,
-                ProfileFigure::Latency => LARGE_SECONDS,
-                ProfileFigure::Sources | ProfileFigure::Tools => (MIN_COUNT - 0.5) / f64::from(self.cases),
-            };
-            new.max(old) >= LARGE_FACTOR * new.min(old) && (new - old).abs() >= least_difference
-        };
-        ProfileFigure::ALL.into_iter().filter(is_large).collect()
-    }
 }
 
 fn mean(values: impl Iterator<Item = u32> + Clone) -> Option<u32> {
     let count = values.clone().count();
     (count > 0).then(|| (values.map(f64::from).sum::<f64>() / count as f64).round() as u32)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_doubled_or_halved_figure_beyond_noise_is_a_large_change() {
-        let usual = ResponseProfile {
-            cases: 12,
-            milliseconds: 300,
-            tokens: Some(500),
-            items: 60,
-            cases_with_tools: 2,
-            ..ResponseProfile::default()
-        };
-        let changes = |new: ResponseProfile| Vec::from_iter(new.large_changes(&usual));
-        assert_eq!(changes(ResponseProfile { milliseconds: 900, cases_with_tools: 0, ..usual.clone() }), []);
-        assert_eq!(changes(ResponseProfile { tokens: None, items: 31, ..usual.clone() }), []);
-        let worse =
-            ResponseProfile { milliseconds: 1300, tokens: Some(2500), items: 12, cases_with_tools: 5, ..usual.clone() };
-        assert_eq!(changes(worse), ProfileFigure::ALL);
-    }
 }

@@ -143,6 +143,7 @@ impl MetricRecord {
         for confirmation in earlier {
             confirmation.cases.clear();
             confirmation.changes = None;
+            confirmation.review.clear();
         }
         if !measurement.transcripts.is_empty() {
             self.last.iter_mut().for_each(|taken| taken.transcripts.clear());

@@ -9,6 +9,7 @@ use jiff::Timestamp;
 use crate::cases::SuspectCase;
 use crate::cases::TestedCases;
 use crate::error::MeasurementError;
+use crate::logs::{LogFindings, LogRequest};
 use crate::pairwise::PairwiseResult;
 use crate::records::TemplateVersion;
 use crate::summary::AnalysisPlace;
@@ -97,6 +98,8 @@ pub enum MeasuredQuantity {
     },
     /// The open connections of the pods of one version.
     Connections(AgentSide),
+    /// The errors that both versions have logged.
+    Logs(Box<LogRequest>),
     /// A metric with the provider `conversation`.
     Conversations(Box<ConversationRequest>),
 }
@@ -126,6 +129,8 @@ pub struct ConversationRequest {
     pub waived: WaivedTests,
     /// The only parts of the responses whose loss counts, if the version takes a release back.
     pub kept_parts: Option<BTreeSet<ResponsePart>>,
+    /// The logs to compare after the cases. `None`: Serin reads none.
+    pub logs: Option<LogRequest>,
     /// What the last good release has responded. `None`: the agent has no release check.
     pub remembered: Option<RememberedResponses>,
     /// The IDs of the cases that the last good release has failed.
@@ -248,6 +253,7 @@ pub struct MeasuredDetails {
     /// With a release check, what the version has responded.
     pub responses: RememberedResponses,
     pub suspect: Option<SuspectCase>,
+    pub logs: Option<LogFindings>,
     /// The sessions of both versions that `arenaEval` has found since the start of the rollout.
     pub sessions: Vec<ScoredSession>,
     /// Why there is no value. Read it with [`Measurement::error`].

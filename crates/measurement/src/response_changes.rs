@@ -1,4 +1,4 @@
-//! What has changed in the responses of a release. It is only reported, and fails nothing.
+//! What has changed in the responses of a release. This table is only shown.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,7 @@ const MAX_ROWS: usize = 6;
 /// Fields and Markdown vary from one answer to the next, so fewer cases are no change.
 const MIN_CASES: u32 = 3;
 
-/// A list has changed if the shorter one has at most this share of the items.
+/// A count has changed if the smaller one is at most this share of the other.
 const SHORTER: f64 = 0.67;
 
 /// The first tries of the cases that both versions have answered.
@@ -26,7 +26,7 @@ pub struct ResponseChanges {
     pub(crate) milliseconds: VersionSizes,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) tokens: Option<VersionSizes>,
-    /// The number of cases with each part that only one version has.
+    /// The number of cases with each part that one version has much more often.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) parts: Vec<PartSizes>,
     /// The number of items in all cases, for each list that has become shorter or longer.
@@ -72,12 +72,13 @@ impl ResponseChanges {
         let mut parts = Vec::new();
         let mut lists = Vec::new();
         for part in BTreeSet::from_iter(all.filter(|part| is_known(part))) {
-            let sizes = sum(cases, |traits| traits.parts.contains(part).into());
+            let sizes = sum(cases, |traits| traits.has(part).into());
             let items = sum(cases, |traits| traits.items.get(&part.name).copied().unwrap_or(0));
             let is_frequent = sizes.candidate.max(sizes.stable) >= MIN_CASES;
-            if sizes.candidate.min(sizes.stable) == 0 && (part.is_guarded() || is_frequent) {
+            let is_in_one = (sizes.candidate == 0) != (sizes.stable == 0);
+            if is_in_one && (part.is_guarded() || is_frequent) || part.is_guarded() && is_frequent && differ(sizes) {
                 parts.push(PartSizes { part: part.clone(), sizes });
-            } else if part.kind == PartKind::List && is_frequent && has_other_length(items) {
+            } else if part.kind == PartKind::List && is_frequent && differ(items) {
                 lists.push(PartSizes { part: part.clone(), sizes: items });
             }
         }
@@ -97,7 +98,7 @@ impl ResponseChanges {
         })
     }
 
-    /// The same for responses of stable that the state has remembered, without their lists.
+    /// The same for responses of stable that the state has remembered.
     pub fn without_stable_profile(self) -> Self {
         Self { profiles: self.profiles.map(|profiles| ComparedProfiles { stable: None, ..profiles }), ..self }
     }
@@ -133,8 +134,8 @@ fn sum(cases: &[ComparedResponses<'_>], size: impl Fn(&ResponseTraits) -> u32) -
     sum
 }
 
-/// The state remembers no lengths, so a version can lack them.
-fn has_other_length(items: VersionSizes) -> bool {
+/// Releases before 0.8.0 have remembered no lengths, so a version can lack them.
+fn differ(items: VersionSizes) -> bool {
     let fewer = items.candidate.min(items.stable);
     fewer > 0 && f64::from(fewer) <= SHORTER * f64::from(items.candidate.max(items.stable))
 }

@@ -8,6 +8,7 @@ use crate::applied::SourceRecord;
 use crate::history::RolloutHistory;
 use crate::release_result::tests_each_release;
 use crate::status::AgentStatus;
+use crate::wait::with_review;
 use crate::{AgentHealth, RolloutOutcome};
 use serin_api::Version;
 use serin_api::conditions::{ConditionType, Reason};
@@ -222,7 +223,7 @@ pub(super) fn history_result(history: &RolloutHistory, status: &AgentStatus) -> 
         return Some(if status.keeps_failed_candidate() {
             ChangeResult::Kept(text)
         } else if status.is_held_for_review() {
-            ChangeResult::Held(text)
+            ChangeResult::Held(with_review(text, &status.details.review))
         } else {
             ChangeResult::Pending(text)
         });

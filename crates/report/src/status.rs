@@ -117,7 +117,7 @@ impl RolloutStatus {
         let (step_started_at, is_paused) = match &rollout.phase {
             Phase::Stepping(progress @ StepProgress { steps_done, step_started_at, pods, .. }) => {
                 let is_pause = matches!(steps.get(*steps_done), Some(Some(Step::Pause(_)))) || progress.is_held();
-                (Some(*step_started_at), is_pause && *pods == PodProgress::Available)
+                (Some(*step_started_at), is_pause && *pods == PodProgress::Available || report.state.awaits_approval())
             }
             Phase::AwaitingPromotion { since, .. } => (Some(*since), false),
             Phase::Promoting | Phase::RollingBack { .. } => (None, false),
@@ -263,7 +263,11 @@ impl AgentStatus {
         let mut details = Box::new(StatusDetails::read(live));
         // The message comes from the report, which can be newer than the live status.
         details.revert = report.revert.clone().or(details.revert);
-        details.warnings = state.unguarded_warning().into_iter().chain(details.old_pods_warning()).collect();
+        let warnings = [state.alert().map(str::to_owned), state.unguarded_warning(), details.old_pods_warning()];
+        details.warnings = warnings.into_iter().flatten().collect();
+        if let Some(rollout) = state.rollout() {
+            details.review = state.review_of(rollout, &live.agent_key());
+        }
         details.has_inherited_pods = state.pods.inherited.is_some();
         details.candidate_name = state
             .active

@@ -9,6 +9,9 @@ use serin_base::ids::AgentKey;
 use serin_base::object::ObjectKey;
 use serin_engine::status::verdict::{ReleaseVerdict, VerdictCause, VerdictState};
 
+/// Starts each line of a review in the text of a result.
+pub const REVIEW_LINE: &str = "\n  review: ";
+
 /// Where a change stands.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ChangeResult {
@@ -115,16 +118,23 @@ impl ChangeResult {
                 let mut sentences = vec![format!("live: {}", verdict.message)];
                 sentences.extend(seen.untested.map(str::to_owned));
                 sentences.extend(verdict.warnings.iter().map(|warning| format!("warning: {warning}")));
-                Self::Live(sentences.join("; "))
+                Self::Live(with_review(sentences.join("; "), &verdict.review))
             }
             VerdictState::WasLive => Self::WasLive(verdict.text()),
-            VerdictState::NeedsPerson if verdict.cause == VerdictCause::HeldForReview => Self::Held(verdict.text()),
+            VerdictState::NeedsPerson if verdict.cause == VerdictCause::HeldForReview => {
+                Self::Held(with_review(verdict.text(), &verdict.review))
+            }
             VerdictState::Failed | VerdictState::NeedsPerson => Self::Failed(verdict.text()),
             VerdictState::NotApplied => Self::NotApplied(verdict.text()),
             VerdictState::Replaced => Self::Replaced,
             VerdictState::Unknown => Self::Unknown(verdict.text()),
         }
     }
+}
+
+/// A `text`, and below it the lines of a `review`.
+pub(crate) fn with_review(text: String, review: &[String]) -> String {
+    review.iter().fold(text, |text, line| format!("{text}{REVIEW_LINE}{line}"))
 }
 
 /// What a wait adds to the words of a verdict. It never changes the exit code.

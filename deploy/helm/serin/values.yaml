@@ -54,6 +54,8 @@ rbac:
   gateway: true
   # Allow Serin to set readiness gates and read the status of Flux and Argo CD resources. Required for `workloadRef.follow`.
   follow: true
+  # Allow Serin to read the logs of pods. Without this, it names the logs of each release as unchecked.
+  logs: true
   # Allow Serin to watch NetworkPolicies and other objects around a Deployment or Istio routes. Only warnings in the status depend on this.
   neighbours: true
   # Allow Serin to read StatefulSets. Required to test one in place, or as a part of a release.

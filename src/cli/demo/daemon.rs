@@ -32,6 +32,9 @@ pub(super) const AGENT: (&str, &str) = ("quickstart", "support-agent");
 /// The sentence of a prompt that adds a block to each answer.
 pub(super) const SOURCE_RULE: &str = "Cite the policy in a <source> tag.";
 
+/// The sentence of a prompt with which the agent refuses each question.
+pub(super) const STRICT_RULE: &str = "Never guess.";
+
 /// The sentence of a prompt that lowers the score of its answers.
 pub(super) const UNPOPULAR_RULE: &str = "Always upsell.";
 
@@ -116,6 +119,9 @@ fn prompt_contains(cluster: &SimulatedCluster, side: AgentSide, sentence: &str) 
 
 /// What the pods of one version say.
 fn answer(cluster: &SimulatedCluster, side: AgentSide, message: &str) -> String {
+    if prompt_contains(cluster, side, STRICT_RULE) {
+        return "Sorry, I cannot help with that.".to_owned();
+    }
     let (text, policy) = if message.contains("money") {
         ("Refunds take 5 days.", "refunds")
     } else if message.contains("parcel") {

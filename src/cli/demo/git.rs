@@ -44,15 +44,23 @@ fn utf8(path: &Path) -> Result<&str, Failure> {
 }
 
 /// Runs git in a directory and returns its stdout.
-///
-/// It ignores the git configuration of the machine and of the user.
 pub(super) fn git(directory: &Path, arguments: &[&str]) -> Result<String, Failure> {
-    let mut command = Command::new("git");
-    for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("GIT_")) {
+    run(Command::new("git"), "git", directory, arguments)
+}
+
+/// The same for a command of Serin.
+pub(super) fn serin(directory: &Path, arguments: &[&str]) -> Result<String, Failure> {
+    run(Command::new(std::env::current_exe().map_err(Failure::internal)?), "serin", directory, arguments)
+}
+
+/// The command ignores the configuration of the machine and of the user.
+fn run(mut command: Command, program: &str, directory: &Path, arguments: &[&str]) -> Result<String, Failure> {
+    let is_setting = |name: &str| name.starts_with("GIT_") || name.starts_with("SERIN_");
+    for (name, _) in std::env::vars_os().filter(|(name, _)| is_setting(&name.to_string_lossy())) {
         command.env_remove(name);
     }
     command.envs([("GIT_CONFIG_GLOBAL", "/dev/null"), ("GIT_CONFIG_NOSYSTEM", "1"), ("LC_ALL", "C.UTF-8")]);
-    command.env("GIT_COMMITTER_EMAIL", COMMITTER);
+    command.envs([("GIT_COMMITTER_EMAIL", COMMITTER), ("KUBECONFIG", "/dev/null")]);
     // In its own process group, Ctrl-C does not interrupt it.
     command.current_dir(directory).args(arguments).stdin(Stdio::null()).process_group(0);
     let subcommand = arguments.first().copied().unwrap_or_default();
@@ -61,12 +69,12 @@ pub(super) fn git(directory: &Path, arguments: &[&str]) -> Result<String, Failur
             let message = "git not found\n  hint: install it, see https://git-scm.com";
             not_found(message)
         }
-        _ => Failure::message(ExitStatus::Internal, format!("git {subcommand} failed: {error}")),
+        _ => Failure::message(ExitStatus::Internal, format!("{program} {subcommand} failed: {error}")),
     })?;
     let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
     if output.status.success() {
         return Ok(text(&output.stdout));
     }
-    let message = format!("git {subcommand} failed: {}", text(&output.stderr).trim());
+    let message = format!("{program} {subcommand} failed: {}", text(&output.stderr).trim());
     Err(Failure::message(ExitStatus::Internal, message))
 }

@@ -1,4 +1,4 @@
-//! `serin demo`: three edits of a prompt on this machine, printed as they roll out.
+//! `serin demo`: four edits of a prompt on this machine, printed as they roll out.
 //!
 //! The repository, the git commands and the daemon are real. The cluster, the deployment tool, the
 //! answers and their scores are simulated.
@@ -13,9 +13,9 @@ mod tool;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::cli::demo::daemon::{AGENT, DemoDaemon, SOURCE_RULE, UNPOPULAR_RULE};
+use crate::cli::demo::daemon::{AGENT, DemoDaemon, SOURCE_RULE, STRICT_RULE, UNPOPULAR_RULE};
 use crate::cli::demo::directory::DemoDirectory;
-use crate::cli::demo::git::{create_repository, git};
+use crate::cli::demo::git::{create_repository, git, serin};
 use crate::cli::demo::screen::{Screen, TIMEOUT, print};
 use crate::cli::exit::{ExitStatus, Failure};
 use serin_base::ids::AgentKey;
@@ -77,7 +77,7 @@ fn introduce(directory: &DemoDirectory) -> Result<(), Failure> {
         "
   A tool such as Argo CD or Flux deploys quickstart/support-agent from git: a Deployment with
   0 replicas, and a ConfigMap with the prompt. Serin follows that Deployment, and runs 4 pods.
-  You edit the prompt three times. Serin runs each edit as a canary, and reverts it if it fails.
+  You edit the prompt four times. Serin runs each as a canary, and promotes, holds or rejects it.
   Serin and git are real. The cluster, the tool, the answers and their scores are simulated.
 
   {directory}/config.git   the repository
@@ -109,18 +109,19 @@ fn run_chapters(directory: &DemoDirectory, daemon: &DemoDaemon, keep_running: bo
     screen.watch("the agent runs", TIMEOUT, |agent| agent.available_stable_pods == 4)?;
     fail_test(directory, &mut screen)?;
     promote(directory, &mut screen)?;
+    hold(directory, &mut screen)?;
     fail_metric(directory, &mut screen)?;
     show_git(directory, &screen)?;
     if keep_running { run_until_signal(directory, daemon, &mut screen) } else { Ok(()) }
 }
 
 fn fail_test(directory: &DemoDirectory, screen: &mut Screen<'_>) -> Result<(), Failure> {
-    screen.title("1. A prompt loses a rule, and the answers lose their sources")?;
+    screen.title("1. A strict rule makes the agent refuse, and Serin rejects it")?;
     print("  Before a candidate receives traffic, Serin runs this test, which has no assertion:\n")?;
     let test = AGENT_MANIFESTS.lines().skip_while(|line| !line.contains("tests:")).take(4);
     screen.output(&test.map(|line| format!("{}\n", &line[line.len().min(10)..])).collect::<String>())?;
     print("")?;
-    push_edit(directory, screen, [SOURCE_RULE, "Keep the customer happy."], "make the prompt friendlier")?;
+    push_edit(directory, screen, [SOURCE_RULE, &format!("{SOURCE_RULE} {STRICT_RULE}")], "stop guessing")?;
     watch_rollout(directory, screen, 1)?;
     print("\n  The candidate received no traffic. Serin keeps the answers of both versions in the cluster:\n")?;
     screen.failed_answers()?;
@@ -136,10 +137,24 @@ fn promote(directory: &DemoDirectory, screen: &mut Screen<'_>) -> Result<(), Fai
     print("\n  The edit is promoted. It is already in git, so Serin commits nothing.")
 }
 
+fn hold(directory: &DemoDirectory, screen: &mut Screen<'_>) -> Result<(), Failure> {
+    screen.title("3. An edit changes much, and Serin holds it for your review")?;
+    push_edit(directory, screen, [&format!(" {SOURCE_RULE}"), ""], "stop citing policies")?;
+    let is_recorded = || git(&directory.repository(), &["grep", "-q", "hold: review", STATUS_BRANCH]).is_ok();
+    screen.watch("the release is held", TIMEOUT, |_| is_recorded())?;
+    print("\n  Nothing proves this edit broken, so users keep the stable version, and git is unchanged:\n")?;
+    screen.review()?;
+    print("\n  You have intended that, so you approve it:\n")?;
+    screen.command(&["serin", "resume", AGENT.1])?;
+    serin(&directory.clone_directory(), &["resume", AGENT.1])?;
+    screen.header()?;
+    watch_rollout(directory, screen, 3)
+}
+
 fn fail_metric(directory: &DemoDirectory, screen: &mut Screen<'_>) -> Result<(), Failure> {
-    screen.title("3. An edit passes the test, but scores badly in live traffic")?;
+    screen.title("4. An edit passes the test, but scores badly in live traffic")?;
     push_edit(directory, screen, [HARMLESS_RULE, UNPOPULAR_RULE], "sell more")?;
-    watch_rollout(directory, screen, 3)?;
+    watch_rollout(directory, screen, 4)?;
     print("\n  The stable version serves all traffic again. The revert contains the measurement:\n")?;
     screen.git(&["pull", "--quiet"])?;
     screen.output(&screen.git(&["show", "-U0"])?)
@@ -161,7 +176,7 @@ fn run_until_signal(directory: &DemoDirectory, daemon: &DemoDaemon, screen: &mut
     print("  Serin keeps running. In another terminal:\n")?;
     screen.command(&["cd", &format!("{}/clone", directory.shown())])?;
     screen.command(&["git", "pull"])?;
-    print(&format!("\n  Edit prompt.yaml. The test passes if you keep {SOURCE_RULE:?}\n"))?;
+    print(&format!("\n  Edit prompt.yaml. The test fails if you add {STRICT_RULE:?}\n"))?;
     screen.command(&["git", "commit", "-am", "edit the prompt"])?;
     screen.command(&["git", "push"])?;
     print("\n  To roll back yourself, during the rollout or after it, revert your commit.")?;

@@ -15,7 +15,9 @@ use crate::cli::demo::tool::DemoTool;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::print_result;
 use serin_base::ids::AgentKey;
+use serin_base::object::ObjectKey;
 use serin_base::text::{shorten, without_controls};
+use serin_engine::status::details::StatusDetails;
 use serin_io::clock::{Clock, SystemClock};
 
 /// How often the cluster and the config branch are read. Shorter states are not printed.
@@ -68,6 +70,12 @@ impl<'a> Screen<'a> {
         let Some(answers) = failed_answers(&self.daemon.cluster, &self.agent, SystemClock.now()) else { return Ok(()) };
         let (candidate, stable) = (answers.candidate.unwrap_or_default(), answers.stable.unwrap_or_default());
         self.output(&format!("message:   {}\ncandidate: {candidate}\nstable:    {stable}\n", answers.message))
+    }
+
+    pub(super) fn review(&self) -> Result<(), Failure> {
+        let agent = self.daemon.cluster.live(&ObjectKey::agent(&self.agent));
+        let lines = agent.map(|agent| StatusDetails::read(&agent).review).unwrap_or_default();
+        lines.iter().try_for_each(|line| self.output(&format!("review: {line}")))
     }
 
     pub(super) fn title(&self, text: &str) -> Result<(), Failure> {

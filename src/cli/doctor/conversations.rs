@@ -125,6 +125,7 @@ async fn examine(
         known_cases: None,
         waived: WaivedTests::default(),
         kept_parts: None,
+        logs: None,
         remembered: None,
         draws: None,
         verdict: None,

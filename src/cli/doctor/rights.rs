@@ -57,8 +57,9 @@ fn rights_in(file: &str, kind: &str, namespace: Option<&str>) -> BTreeSet<Access
     let documents: Vec<RbacDocument> = serde_saphyr::from_multiple(file).expect("a test reads the file");
     let mut rights = BTreeSet::new();
     let documents = documents.iter().filter(|document| document.kind == kind && !document.is_for_people());
-    // Only warnings depend on this role, and the status names the kinds that Serin cannot read.
-    let documents = documents.filter(|document| document.metadata.name != "serin-neighbours");
+    // No rollout waits for these roles, and the status names what Serin cannot read.
+    let documents =
+        documents.filter(|document| !["serin-neighbours", "serin-logs"].contains(&document.metadata.name.as_str()));
     // Only agents with a StatefulSet need this role, and their status says so.
     let documents = documents.filter(|document| document.metadata.name != "serin-statefulsets");
     for rule in documents.flat_map(|document| &document.rules) {

@@ -6,7 +6,6 @@ use serde_json::json;
 use serin_api::analysis::confirm::{CaseFinding, CaseTries};
 use serin_api::analysis::conversation::{TestCase, ToolCall};
 use serin_api::analysis::pairwise::PairOutcome;
-use serin_api::analysis::responses::Loss;
 use serin_base::text::{render_columns, without_controls};
 use serin_measure::conversation::{CUT_OFF, CaseAttempt, CaseResult, JudgedPair};
 use serin_measurement::cases::QuotedAnswers;
@@ -34,9 +33,9 @@ pub(super) struct CaseReport {
     /// With `confirm`. The other fields then describe the most telling try.
     #[serde(flatten)]
     repeats: Option<RepeatReport>,
-    /// What its responses lack, whether or not that has decided the metric.
+    /// The loss or the large change that it shows, whether or not that has decided the metric.
     #[serde(skip)]
-    pub(super) loss: Option<(CaseFinding, Loss)>,
+    pub(super) difference: Option<(CaseFinding, String)>,
     #[serde(flatten)]
     pub(super) agent: AttemptReport,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -159,7 +158,7 @@ impl CaseReport {
             required: case.is_required,
             messages: case.turns.iter().map(|turn| turn.message.clone()).collect(),
             repeats: None,
-            loss: None,
+            difference: None,
             agent,
             baseline: None,
             pairwise: None,
@@ -184,7 +183,7 @@ impl CaseReport {
         self.agent.result = match finding {
             CaseFinding::Broken | CaseFinding::Failed => EvalResult::Failed,
             CaseFinding::Unanswered | CaseFinding::FailingOnBoth | CaseFinding::Undecided => EvalResult::Skipped,
-            CaseFinding::Flaky | CaseFinding::Fixed | CaseFinding::Passed => EvalResult::Passed,
+            CaseFinding::Changed | CaseFinding::Flaky | CaseFinding::Fixed | CaseFinding::Passed => EvalResult::Passed,
         };
         Self { repeats: Some(RepeatReport { finding, tries }), ..self }
     }
@@ -240,9 +239,10 @@ impl CaseReport {
             stable: self.baseline.as_ref().map(AttemptReport::transcript),
             shortened: false,
         };
-        if let Some((finding, loss)) = self.loss.as_ref().filter(|_| transcript.group() >= CaseGroup::Flaky) {
+        if let Some((finding, difference)) = self.difference.as_ref().filter(|_| transcript.group() >= CaseGroup::Flaky)
+        {
             transcript.finding = Some(*finding);
-            transcript.candidate.failure = Some(loss.to_string());
+            transcript.candidate.failure = Some(difference.clone());
             transcript.candidate.turn = Some(self.messages.len());
         }
         transcript
@@ -255,8 +255,14 @@ impl CaseReport {
         rows.into_iter().filter_map(|(label, text)| Some([format!("  {label}"), text?])).collect()
     }
 
+    /// Both answers, if they show this large `change`.
+    pub(super) fn example_of(&self, change: &str) -> Option<String> {
+        let (_, difference) = self.difference.as_ref()?;
+        (difference == change).then(|| render_columns(&self.quoted_rows()))
+    }
+
     /// Where the answers differ, if both agents have passed.
-    pub(super) fn difference(&self) -> Option<String> {
+    pub(super) fn different_answers(&self) -> Option<String> {
         let has_failure = self.agent.failure.is_some() || self.baseline.as_ref()?.failure.is_some();
         (!has_failure && !self.transcript().different_turns().is_empty()).then(|| render_columns(&self.quoted_rows()))
     }

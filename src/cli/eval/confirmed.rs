@@ -51,7 +51,7 @@ impl ConfirmedEval<'_> {
         }
         let finished = FinishedConversations::default();
         if self.tests.query.compares_responses {
-            finished.tries.lock().compare_responses(ResponseRules::default());
+            finished.tries.lock().compare_responses(ResponseRules::of(&self.tests.query));
         }
         let shown = Mutex::new(BTreeMap::new());
         let observer = |number, result, is_shown| self.observe(&mut shown.lock(), number, result, is_shown);
@@ -64,9 +64,12 @@ impl ConfirmedEval<'_> {
 
         let tries = finished.tries.lock();
         let losses = tries.cases_with_loss();
+        let changed = tries.changed_transcripts();
         let confirmed = |(number, case): (usize, ShownCase)| {
             let mut report = case.report.confirmed_as(tries.case(number)).with_loss(tries.lost_transcript(number));
-            report.loss = losses.get(&number).cloned();
+            let loss = losses.get(&number).map(|(finding, loss)| (*finding, loss.to_string()));
+            let change = || changed.get(&number)?.finding.zip(changed[&number].candidate.failure.clone());
+            report.difference = loss.or_else(change);
             report
         };
         let mut cases = Vec::from_iter(shown.into_iter().map(confirmed));

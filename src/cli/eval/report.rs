@@ -26,6 +26,7 @@ use serin_io::clock::{Clock as _, SystemClock};
 use serin_measurement::confirmation::Confirmation;
 use serin_measurement::request::Measurement;
 use serin_measurement::response_changes::ResponseChanges;
+use serin_measurement::review::FigureChange;
 use serin_report::times::absolute;
 
 /// A model words most answers differently each time.
@@ -60,6 +61,8 @@ pub(super) struct MetricReport {
     loss: Option<ConfirmedLoss>,
     #[serde(skip_serializing_if = "Option::is_none")]
     changes: Option<ResponseChanges>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    review: Vec<FigureChange>,
     cases: Vec<CaseReport>,
     #[serde(skip)]
     shows_differences: bool,
@@ -120,6 +123,7 @@ impl MetricReport {
             result,
             value,
             message: without_controls(&message),
+            review: confirmation.as_ref().map(|confirmation| confirmation.review.clone()).unwrap_or_default(),
             confirmation,
             loss,
             changes,
@@ -153,6 +157,7 @@ impl MetricReport {
             rows.extend(changes.rows().into_iter().map(|row| [row.what, row.candidate, row.stable]));
             let _ = write!(text, "\n{}", render_columns(&rows));
         }
+        text += &self.review_text(paint);
         let mut summary = self.summary();
         if let Some(pairwise) = &self.pairwise {
             text += &pairwise.details();
@@ -164,8 +169,24 @@ impl MetricReport {
         )
     }
 
+    /// The lines of the review, after an example of the largest change.
+    fn review_text(&self, paint: Paint) -> String {
+        let Some(largest) = self.review.first().map(ToString::to_string) else { return String::new() };
+        let example = self.cases.iter().find_map(|case| Some((&case.name, case.example_of(&largest)?)));
+        let example =
+            example.map(|(name, answers)| format!("\n{} (changed)\n{answers}", paint.bold(&without_controls(name))));
+        format!("{}\n{}", example.unwrap_or_default(), String::from_iter(self.review_lines().map(|line| line + "\n")))
+    }
+
+    fn review_lines(&self) -> impl Iterator<Item = String> {
+        self.review.iter().map(|change| {
+            let size = if change.is_large() { "large" } else { "smaller" };
+            format!("{size} change: {}", without_controls(&change.to_string()))
+        })
+    }
+
     fn differences(&self, paint: Paint) -> String {
-        let all = Vec::from_iter(self.cases.iter().filter_map(|case| Some((&case.name, case.difference()?))));
+        let all = Vec::from_iter(self.cases.iter().filter_map(|case| Some((&case.name, case.different_answers()?))));
         let mut text = String::new();
         for (name, answers) in all.iter().take(MAX_DIFFERENCES) {
             let _ = write!(text, "\n{} (the answers differ)\n{answers}", paint.bold(&without_controls(name)));
@@ -264,7 +285,11 @@ impl EvalReport {
             let compared = metric.pairwise.iter().map(|it| format!("{} (pairwise): {}", metric.name, it.summary()));
             MetricVerdict {
                 verdict: metric.result.verdict(),
-                lines: [metric.summary_without_cases()].into_iter().chain(compared).collect(),
+                lines: [metric.summary_without_cases()]
+                    .into_iter()
+                    .chain(compared)
+                    .chain(metric.review_lines())
+                    .collect(),
             }
         };
         let cases = self

@@ -22,6 +22,7 @@ pub(super) fn lead(view: &AgentView, now: Timestamp) -> Vec<[String; 2]> {
         rows.push(("why", rejected.cause().to_owned()));
     }
     rows.push(("message", status.without_rejection(&status.message)));
+    rows.extend(status.details.review.iter().map(|line| ("review", line.clone())));
     rows.extend(status.details.warnings.iter().map(|warning| ("warning", warning.clone())));
     let mut next = Vec::from_iter(view.next.as_ref().map(|next| match next.at {
         Some(at) => format!("{}: {}", moment(at, now), next.what),

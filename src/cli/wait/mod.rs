@@ -44,6 +44,7 @@ use serin_report::ClusterRecord;
 use serin_report::applied::SourceRecord;
 use serin_report::release_result::CHANGES_NO_PODS;
 use serin_report::wait::ChangeResult;
+use serin_report::wait::REVIEW_LINE;
 
 use awaited::{AwaitedCommits, RecordPlace};
 use git_log::GitLog as _;
@@ -159,7 +160,8 @@ pub(crate) fn run(args: &WaitArgs, given: &GivenSettings, environment: &Environm
         let may_be_named = outcome.as_ref().is_some_and(|(status, _)| *status == ExitStatus::Unknown);
         let is_final = patience.has_ended(may_be_named) || poll.is_timed_out();
         for (name, result) in &results {
-            let line = format!("{name}: {}", one_line(text_of(result, outcome.is_some() && is_final)));
+            let parts = text_of(result, outcome.is_some() && is_final).split(REVIEW_LINE).map(one_line);
+            let line = format!("{name}: {}", Vec::from_iter(parts).join(REVIEW_LINE));
             let before = shown.insert(name.clone(), line.clone());
             if before.as_ref() != Some(&line) {
                 has_moved |= before.is_some();

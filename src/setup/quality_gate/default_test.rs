@@ -1,6 +1,6 @@
 //! The test that needs no judge: its messages, and what stable's answers let it see. Pure.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serin_api::analysis::conversation::{Answer, TestTurn};
 use serin_api::analysis::responses::{MIN_CASES, PartKind, ResponsePart};
@@ -57,6 +57,12 @@ pub(crate) fn default_cases(questions: &[String]) -> Vec<DefaultCase> {
     cases
 }
 
+pub(crate) fn suggested_cases(questions: &[String]) -> Vec<DefaultCase> {
+    let case =
+        |(index, question): (usize, &String)| DefaultCase::new(&format!("suggestion {}", index + 1), &[question]);
+    questions.iter().enumerate().map(case).collect()
+}
+
 const ADD_QUESTIONS: &str = "add real questions from your users to `tests` in the RolloutAnalysis";
 
 /// What stable has answered in one of the [`default_cases`].
@@ -82,7 +88,7 @@ impl DefaultCase {
     }
 
     pub(crate) fn turns(&self) -> Vec<TestTurn> {
-        self.messages.iter().map(|message| TestTurn::saying(message).compared()).collect()
+        self.messages.iter().map(|message| TestTurn::saying(message).compared().searching_calls()).collect()
     }
 }
 
@@ -184,6 +190,9 @@ struct TestReach {
     cut_off: usize,
     parts: BTreeMap<ResponsePart, usize>,
     approvals: Vec<String>,
+    has_tokens: bool,
+    /// The tools that have failed in some case.
+    failed: BTreeSet<String>,
 }
 
 impl TestReach {
@@ -197,10 +206,12 @@ impl TestReach {
             reach.has_memory |= tried.shows_memory();
             reach.has_stop_reason |= answers.iter().any(|answer| answer.has_stop_reason);
             reach.cut_off += usize::from(traits.is_cut_off);
-            reach.approvals.extend(traits.awaited);
-            for part in traits.parts.into_iter().filter(ResponsePart::is_guarded) {
-                *reach.parts.entry(part).or_default() += 1;
+            reach.has_tokens |= traits.tokens.is_some();
+            for part in traits.parts.iter().filter(|part| part.is_guarded() && traits.has(part)) {
+                *reach.parts.entry(part.clone()).or_default() += 1;
             }
+            reach.approvals.extend(traits.awaited);
+            reach.failed.extend(traits.failed);
             if let Some(digest) = tried.text() {
                 *texts.entry(digest).or_default() += 1;
             }
@@ -212,9 +223,12 @@ impl TestReach {
     }
 
     fn notes(&self) -> Vec<String> {
-        let losses = self.visible_losses().join("\n  - ");
-        let mut notes = vec![format!("the generated test fails a release that:\n  - {losses}")];
-        notes.push(format!("it can miss:\n  - {}", self.hidden_losses().join("\n  - ")));
+        let list = |title: &str, items: Vec<String>| format!("{title}:\n  - {}", items.join("\n  - "));
+        let mut notes = vec![
+            list("the generated test rejects a release that", self.rejected()),
+            list("it holds a release for review that", self.held()),
+            list("it can miss", self.missed()),
+        ];
         if self.answered < MIN_CASES {
             notes.push(format!("warning: the agent answers too few general messages; {ADD_QUESTIONS}"));
         } else if 2 * self.with_own_text < self.answered {
@@ -233,46 +247,68 @@ impl TestReach {
         self.has_stop_reason && 2 * self.cut_off < self.answered
     }
 
-    fn visible_losses(&self) -> Vec<String> {
-        let mut losses = vec!["responds with errors or empty answers".to_owned()];
+    fn rejected(&self) -> Vec<String> {
+        let mut faults = vec!["responds with errors or empty answers".to_owned()];
         if self.with_own_text > 0 && self.answered >= MIN_CASES {
-            losses.push("gives one text to most messages, such as an apology".to_owned());
-        }
-        if self.sees_cuts() {
-            losses.push("reports that its answers are cut off".to_owned());
+            faults.push("gives one text to most messages, such as an apology".to_owned());
         }
         if self.has_memory {
-            losses.push("forgets the previous turn".to_owned());
+            faults.push("forgets the previous turn".to_owned());
         }
-        for (part, cases) in self.parts.iter().filter(|(_, cases)| **cases >= MIN_CASES) {
-            losses.push(format!("loses the {part}, which is in {cases} of {} cases", self.answered));
-        }
-        losses.extend(self.approvals.iter().map(|tool| format!("runs the tool \"{tool}\" without approval")));
-        losses
+        faults.extend(self.approvals.iter().map(|tool| format!("runs the tool \"{tool}\" without approval")));
+        faults
     }
 
-    fn hidden_losses(&self) -> Vec<String> {
-        let mut losses = vec!["wrong or worse answers, which need assertions or a judge".to_owned()];
+    fn held(&self) -> Vec<String> {
+        let mut changes = vec!["answers much more slowly or briefly, in another language, or with refusals".to_owned()];
+        if self.has_tokens {
+            changes.push("doubles its tokens, or halves its input".to_owned());
+        }
+        if self.sees_cuts() {
+            changes.push("reports that its answers are cut off".to_owned());
+        }
+        for (part, cases) in self.parts.iter().filter(|(_, cases)| **cases >= MIN_CASES) {
+            changes.push(format!("loses the {part}, which is in {cases} of {} cases", self.answered));
+        }
+        if self.has(PartKind::Tool) {
+            changes.push("reports that the calls of a tool fail".to_owned());
+        }
+        changes
+    }
+
+    fn missed(&self) -> Vec<String> {
+        let mut faults = vec!["wrong or worse answers, which need assertions or a judge".to_owned()];
+        if !self.has_tokens {
+            faults
+                .push("a change of the cost or of the prompt's size, because no response has token counts".to_owned());
+        }
         if !self.has_stop_reason {
-            losses.push("answers that are cut off, unless your app returns the model's `finish_reason`".to_owned());
+            faults.push("answers that are cut off, unless your app returns the model's `finish_reason`".to_owned());
         } else if !self.sees_cuts() {
-            losses.push(format!("a lower token limit, because {} answers are already cut off", self.cut_off));
+            faults.push(format!("a lower token limit, because {} answers are already cut off", self.cut_off));
         }
         for (part, cases) in self.parts.iter().filter(|(_, cases)| **cases < MIN_CASES) {
-            losses.push(format!("a loss of the {part}, which is in only {}", counted(*cases, "case")));
+            faults.push(format!("a loss of the {part}, which is in only {}", counted(*cases, "case")));
         }
-        let has = |kind: PartKind| self.parts.keys().any(|part| part.kind == kind);
-        losses.push(
-            match (has(PartKind::Tool), has(PartKind::List)) {
+        let never_works = |tool: &&String| !self.parts.contains_key(&ResponsePart::new(PartKind::Tool, tool));
+        for tool in self.failed.iter().filter(never_works) {
+            faults.push(format!("a fault of the tool \"{tool}\", whose calls have all failed"));
+        }
+        faults.push(
+            match (self.has(PartKind::Tool) || !self.failed.is_empty(), self.has(PartKind::List)) {
                 (false, false) => {
                     "a lost tool or broken retrieval, because no answer shows a call or a list of sources"
                 }
                 (false, true) => "a lost tool, because no answer shows a call",
-                (true, _) => "a tool that fails while the app still answers, or that these messages do not reach",
+                (true, _) => "a tool that these messages do not reach, or whose error no response or log shows",
             }
             .to_owned(),
         );
-        losses
+        faults
+    }
+
+    fn has(&self, kind: PartKind) -> bool {
+        self.parts.keys().any(|part| part.kind == kind)
     }
 }
 

@@ -3,6 +3,7 @@
 //! | File | Contents |
 //! |---|---|
 //! | `default_test` | the messages of the test without a judge |
+//! | `suggestions` | the questions that the app itself suggests |
 //! | `drafting`, `questions`, `rules` | lets the judge draft the tests |
 //! | `passages`, `rule_file` | the parts of a prompt, and the file with their tests |
 //! | `rehearsal` | tries the messages and the drafts on stable |
@@ -20,5 +21,6 @@ pub(crate) mod questions;
 pub(crate) mod rehearsal;
 pub(crate) mod rule_file;
 pub(crate) mod rules;
+pub(crate) mod suggestions;
 
 pub use manifests::QualityGate;

@@ -14,7 +14,7 @@ use serin_test_support::shoe_shop::ShoeShop;
 type Respond = fn(&[String], &str) -> (u16, String);
 
 /// An assistant with a memory, sources, a tool, a rare tool and a block. `edit` changes its response.
-fn assistant(request: &str, edit: fn(&mut Value)) -> (u16, String) {
+fn assistant(request: &str, edit: impl Fn(&mut Value)) -> (u16, String) {
     let body: Value = request.find('{').and_then(|at| serde_json::from_str(&request[at..]).ok()).unwrap_or_default();
     let Some(messages) = body["messages"].as_array().filter(|_| request.starts_with("POST /v1/chat/completions "))
     else {
@@ -80,19 +80,23 @@ fn url(app: &LoggedApp) -> String {
 }
 
 #[test]
-fn it_rejects_each_loss_that_the_command_names() {
+fn it_stops_each_release_that_the_command_names() {
     let generated = Generated::for_app(stable);
     let named = "\
-the generated test fails a release that:
+the generated test rejects a release that:
   - responds with errors or empty answers
   - gives one text to most messages, such as an apology
-  - reports that its answers are cut off
   - forgets the previous turn
+it holds a release for review that:
+  - answers much more slowly or briefly, in another language, or with refusals
+  - reports that its answers are cut off
   - loses the tool \"look_up\", which is in 5 of 12 cases
   - loses the block \"related\", which is in 12 of 12 cases
   - loses the list \"sources\", which is in 4 of 12 cases
+  - reports that the calls of a tool fail
 it can miss:
   - wrong or worse answers, which need assertions or a judge
+  - a change of the cost or of the prompt's size, because no response has token counts
   - a loss of the tool \"plan\", which is in only 1 case
 ";
     assert!(generated.notes.contains(named) && !generated.notes.contains("warning"), "{}", generated.notes);
@@ -102,7 +106,7 @@ it can miss:
         ("the candidate gives one text to most messages", |_, request| {
             assistant(request, |response| *response = json!({"choices": [{"message": {"content": "Désolé."}}]}))
         }),
-        ("the candidate cuts off its answers", |_, request| {
+        ("answers are cut off at the token limit in 12 of 12 cases", |_, request| {
             assistant(request, |response| {
                 edit_text(response, |text| text[..22].to_owned());
                 response["choices"][0]["finish_reason"] = "length".into();
@@ -111,13 +115,13 @@ it can miss:
         ("case \"memory\" is broken", |_, request| {
             assistant(request, |response| edit_text(response, |text| text.replace("QX7391", "")))
         }),
-        ("the candidate has lost the tool \"look_up\"", |_, request| {
+        ("large change: the tool \"look_up\" in 0 of 12", |_, request| {
             assistant(request, |response| response["choices"][0]["message"]["tool_calls"] = Value::Null)
         }),
-        ("the candidate has lost the block \"related\"", |_, request| {
-            assistant(request, |response| edit_text(response, |text| text.replace("related", "p")))
+        ("large change: the block \"related\" in 0 of 12", |_, request| {
+            assistant(request, |response| edit_text(response, |text| text.replace("<related>More?</related>", "")))
         }),
-        ("the candidate has lost the list \"sources\"", |_, request| {
+        ("large change: the list \"sources\" in 0 of 12", |_, request| {
             assistant(request, |response| response["sources"] = json!([]))
         }),
     ];
@@ -129,11 +133,11 @@ it can miss:
 }
 
 #[test]
-fn it_passes_other_words_and_fewer_sources() {
+fn it_passes_other_words_and_more_sources() {
     let (code, output) = Generated::for_app(stable).release(|_, request| {
         assistant(request, |response| {
             edit_text(response, |text| format!("# Answer\n\n{}", text.to_lowercase()));
-            response["sources"].as_array_mut().unwrap().pop();
+            response["sources"].as_array_mut().unwrap().push("new.md".into());
         })
     });
     assert!(code == 0 && output.contains("12 of 12 cases passed"), "{output}");
@@ -149,8 +153,11 @@ fn it_asserts_no_memory_and_promises_no_part_that_the_app_lacks() {
     });
     let named = "\
   - gives one text to most messages, such as an apology
+it holds a release for review that:
+  - answers much more slowly or briefly, in another language, or with refusals
 it can miss:
   - wrong or worse answers, which need assertions or a judge
+  - a change of the cost or of the prompt's size, because no response has token counts
   - answers that are cut off, unless your app returns the model's `finish_reason`
   - a lost tool or broken retrieval, because no answer shows a call or a list of sources
 ";
@@ -250,4 +257,29 @@ fn an_agent_that_has_tests_gets_no_default_messages() {
     let sent = generated.app.count("getting started");
     generated.serin(&["init", "--agent=assistant", "--prometheus=http://127.0.0.1:1", "--url", &url(&generated.app)]);
     assert_eq!((sent, generated.app.count("getting started"), generated.app.count("48213.")), (1, 1, 4));
+}
+
+/// Calls a tool only for an order's number, and suggests questions.
+fn suggesting(_: &[String], request: &str) -> (u16, String) {
+    assistant(request, |response| {
+        response["choices"][0]["message"]["tool_calls"] = json!(request.contains("order 7").then_some(["get_order"]));
+        response["usage"] = json!({"prompt_tokens": 90, "completion_tokens": 9});
+        if request.contains("List ten questions") {
+            let asked = ["Where", "When", "How", "Why"].map(|word| format!("- {word} is order 7?\n")).concat();
+            response["choices"][0]["message"]["content"] = format!("{asked}- Who are you?\n- Cancel order 7.").into();
+        }
+    })
+}
+
+#[test]
+fn suggestions_are_sent_only_with_consent_and_kept_only_for_their_reach() {
+    let unasked = Generated::for_app(suggesting);
+    assert!(unasked.notes.contains("- Where is order 7?") && unasked.notes.contains("not sent"), "{}", unasked.notes);
+    assert!(!unasked.manifest().contains("order 7"));
+
+    let generated = Generated { directory: repository(&[]), ..unasked };
+    let (_, notes) = generated.serin(&["init", "--yes", "--url", &url(&generated.app)]);
+    assert!(notes.contains("loses the tool \"get_order\", which is in 3 of 15 cases"), "{notes}");
+    assert!(notes.contains("doubles its tokens") && !notes.contains("Cancel"), "{notes}");
+    assert!(generated.manifest().matches("order 7").count() == 3 && !generated.manifest().contains("Who are you"));
 }

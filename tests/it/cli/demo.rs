@@ -50,7 +50,7 @@ fn assert_in_order(text: &str, parts: &[&str]) {
 
 #[test]
 #[ignore = "slow"]
-fn the_demo_reverts_two_edits_of_a_prompt_and_promotes_one() {
+fn the_demo_rejects_promotes_and_holds_edits_of_a_prompt() {
     let dir = tempfile::tempdir().expect("a directory");
     let ended = run(&mut demo(dir.path(), &[]));
     assert_eq!((ended.code, ended.stderr.as_str()), (Some(0), ""), "{}", ended.stdout);
@@ -59,22 +59,26 @@ fn the_demo_reverts_two_edits_of_a_prompt_and_promotes_one() {
         shown,
         &[
             "●●●●",
-            "1. A prompt loses a rule",
-            "+  PROMPT: You help with orders. Keep the customer happy.",
-            "$ git commit --quiet -am \"make the prompt friendlier\"\n  $ git push --quiet",
+            "1. A strict rule",
+            "+  PROMPT: You help with orders. Cite the policy in a <source> tag. Never guess.",
+            "$ git commit --quiet -am \"stop guessing\"\n  $ git push --quiet",
             "your tool deploys",
             "2/5 analysis smoke      0%         0%",
             "by Serin: roll back quickstart/support-agent",
             "your tool deploys",
-            "candidate: Refunds take 5 days.\n",
+            "candidate: Sorry, I cannot help with that.\n",
             "stable:    Refunds take 5 days. <source>refunds</source>",
-            "has lost the block \"source\" (in none of 9 answers, stable in 9)",
+            "gives one text to most messages",
             "Rollout-Outcome: rolled-back",
             "+  PROMPT: You help with orders. Cite the policy in a <source> tag.\n",
             "2. A harmless edit",
             "4/5 analysis score     25%        25%",
             "Serin commits nothing.",
-            "3. An edit passes the test",
+            "3. An edit changes much",
+            "review: the block \"source\" in 0 of 3 cases (stable: 3)",
+            "$ serin resume support-agent",
+            "4/5 analysis score",
+            "4. An edit passes the test",
             "4/5 analysis score",
             "by Serin: roll back quickstart/support-agent",
             "answer-quality   result[0] >= 0.8   0        2        0.58",
@@ -95,13 +99,15 @@ fn the_demo_reverts_two_edits_of_a_prompt_and_promotes_one() {
         git(&repository, &["log", "--format=%an: %s", "main"]),
         "Serin: roll back quickstart/support-agent to the previous ConfigMap prompt\n\
          You: sell more\n\
+         You: resume quickstart/support-agent\n\
+         You: stop citing policies\n\
          You: answer briefly\n\
          Serin: roll back quickstart/support-agent to the previous ConfigMap prompt\n\
-         You: make the prompt friendlier\n\
+         You: stop guessing\n\
          You: add the support agent\n"
     );
     let prompt = git(&repository, &["show", "main:prompt.yaml"]);
-    assert!(prompt.ends_with("<source> tag. Be brief.\n"), "{prompt}");
+    assert!(prompt.ends_with("with orders. Be brief.\n"), "{prompt}");
     let tree = git(&repository, &["ls-tree", "-r", "--name-only", "serin/status/demo"]);
     let names: Vec<&str> = tree.lines().collect();
     let [
@@ -114,7 +120,7 @@ fn the_demo_reverts_two_edits_of_a_prompt_and_promotes_one() {
     else {
         panic!("{tree}")
     };
-    assert_eq!(histories.len(), 3, "{tree}");
+    assert_eq!(histories.len(), 4, "{tree}");
     assert!(histories.iter().all(|name| name.starts_with("quickstart/support-agent/history/")), "{tree}");
     let log = fs::read_to_string(dir.path().join("serin-demo/serin.log")).expect("a file");
     assert!(log.contains("pushed the rollback"), "{log}");

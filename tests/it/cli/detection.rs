@@ -67,8 +67,8 @@ fn a_gateway_never_has_to_generate_its_document() {
     assert!(notes.contains("sending to http://127.0.0.1:") && notes.contains("remembers"), "{notes}");
     let locked = LoggedApp::start(|_, request| (if request.contains(" /v1/") { 401 } else { 404 }, String::new()));
     assert!(locked.init(false).contains("SERIN_AGENT_TOKEN"));
-    // The detection sends four messages, and the generated test has thirteen.
-    assert_eq!([open.count("openapi"), locked.count("openapi"), open.count("completions")], [0, 0, 17]);
+    // The detection sends four messages, the generated test has thirteen, and one asks for suggestions.
+    assert_eq!([open.count("openapi"), locked.count("openapi"), open.count("completions")], [0, 0, 18]);
 }
 
 #[test]

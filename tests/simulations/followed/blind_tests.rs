@@ -78,19 +78,31 @@ fn a_worker_that_makes_each_answer_an_apology_fails_its_release_before_the_promo
 }
 
 #[test]
-fn a_loss_by_a_worker_fails_the_release_check_until_the_worker_is_repaired() {
-    for (old, new, words) in [
-        ("1.0 # worker", "sorry # worker", "gives one text to most messages"),
-        ("1.0 # worker", "plain # worker", "has lost the block"),
-        ("1.0", "plain", "has lost the block"),
-    ] {
+fn one_text_of_a_worker_fails_the_release_check_until_the_worker_is_repaired() {
+    let mut app = with_questions("");
+    let commit = app.release("1.0 # worker", "sorry # worker", 900);
+    app.assert(Degraded, "False", "gives one text to most messages");
+    app.test.assert_result(&commit, "Failed(");
+    app.release("sorry # worker", "2.0 # worker", 60);
+    app.assert(Healthy, "True", "");
+}
+
+#[test]
+fn a_large_change_by_a_worker_fails_the_wait_until_it_is_repaired_or_accepted() {
+    for (old, new) in [("1.0 # worker", "plain # worker"), ("1.0", "plain")] {
         let mut app = with_questions("");
         let commit = app.release(old, new, 900);
-        app.assert(Degraded, "False", words);
-        app.test.assert_result(&commit, "Failed(");
-        let tag = new.split(' ').next().unwrap();
-        app.release(&format!("{tag} # worker"), "2.0 # worker", 60);
         app.assert(Healthy, "True", "");
+        app.test.assert_result(&commit, "Failed(\"the responses differ much");
+        app.test.assert_result(&commit, "related");
+        if old == "1.0" {
+            app.test.push_files(&[(TESTS, app.test.in_git(TESTS).replace("dog", "eel"))]);
+            app.test.run_for(60);
+            app.test.assert_result(&commit, "Live(");
+        } else {
+            let repair = app.release(new, "2.0 # worker", 60);
+            app.test.assert_result(&repair, "Live(");
+        }
     }
 }
 

@@ -152,6 +152,7 @@ fn the_fixture_for_later_releases_has_the_records_about_images_stable_and_other_
         || super::release_check::with_each_record().into(),
         || super::stuck::with_each_record().into(),
         || super::held::with_each_record().into(),
+        || super::review::with_each_record().into(),
         || vec![super::explanations::with_passed_measurement(), super::promotions::with_queued_release(false).0],
     ];
     for test in groups.into_iter().flat_map(|group| group()) {

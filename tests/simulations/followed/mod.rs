@@ -34,6 +34,7 @@ mod renderer;
 mod responses;
 mod restarts;
 mod revert_scope;
+mod review;
 mod reverts;
 mod stuck;
 mod takeover;

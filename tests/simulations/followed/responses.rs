@@ -1,13 +1,13 @@
 //! `compareResponses` in rollouts, with canaries and in place.
 
-use AgentHealth::{Degraded, Healthy};
+use AgentHealth::Healthy;
 
 use super::app::{AppTest, TESTS};
 use super::*;
 use serin_engine::state::recorded::RolloutState;
 use serin_report::RolloutOutcome;
 
-const LOSS: &str = "the candidate has lost the block \"related\"";
+const LOSS: &str = "the block \"related\" in 0 of 3 cases (stable: 3)";
 
 fn tests() -> String {
     let cases = ["ant", "bee", "cat"].map(|topic| json!({"turns": [{"message": topic}]}));
@@ -19,15 +19,17 @@ fn answer(topic: &str, has_block: bool) -> String {
     format!("The {} is an animal. {block}", topic.to_uppercase())
 }
 
-fn rejected() -> AgentTest {
+fn released(candidate: fn(&str) -> String) -> (AgentTest, CommitSha) {
     let test = installed();
     test.write("prod/smoke.yaml", &tests());
     let mut test = joined(test, "replicas: 2", STEPS);
-    test.metrics.set_answers(Arc::new(|side, topic| answer(topic, side == AgentSide::Stable)));
-    test.release("brief", "plain", 120);
+    test.metrics.set_answers(Arc::new(
+        move |side, topic| if side == AgentSide::Stable { answer(topic, true) } else { candidate(topic) },
+    ));
+    let commit = test.release("brief", "plain", 120);
     test.deploy();
     test.run_for(60);
-    test
+    (test, commit)
 }
 
 /// An app in place, whose answers lack their block if its image is `plain`.
@@ -50,7 +52,9 @@ pub(super) fn with_each_record() -> Vec<Value> {
     let recorded = app.test.live(Kind::AGENT_ROLLOUT, "agent").unwrap();
     let mut status = recorded.at("/status").unwrap().clone();
     // A script has only a text, so it sets none of these.
-    let traits = json!({"awaited": ["pay"], "isCutOff": true, "hasStockText": true, "milliseconds": 9, "tokens": 9});
+    let traits = json!({"awaited": ["pay"], "isCutOff": true, "hasStockText": true, "milliseconds": 9, "tokens": 9,
+        "failed": ["pay"], "items": {"sources": 2}, "wording": {"language": "German", "isRefusal": true, "showsReasoning": true},
+    });
     status["pods"]["releaseCheck"]["responses"]["0123"] = traits;
 
     let mut measured = crate::conversations::with_confirmation()
@@ -69,6 +73,7 @@ pub(super) fn with_each_record() -> Vec<Value> {
             "others": [{"kind": "cutOff"}, {"kind": "approval", "of": "pay"}, {"kind": "part", "of": {"kind": "json"}}],
         },
         "blind": "oneText",
+        "review": [{"figure": "part", "of": {"kind": "tool", "name": "pay"}, "size": "large", "candidate": 0, "stable": 3, "cases": 3}],
         "changes": {"cases": 3, "characters": sizes, "milliseconds": sizes, "tokens": sizes, "parts": list, "lists": list},
     });
     json_patch::merge(find_field(&mut measured, "confirmation").unwrap(), &fields);
@@ -119,17 +124,24 @@ fn find_field<'a>(value: &'a mut Value, name: &str) -> Option<&'a mut Value> {
 }
 
 #[test]
-fn a_loss_rejects_a_release_until_a_person_accepts_it() {
-    let mut test = rejected();
-    let cause = test.last_rejection().cause().to_owned();
-    assert!(cause.starts_with(LOSS) && cause.ends_with("as in case \"ant\""), "{cause}");
+fn a_lost_block_holds_a_release_and_reverts_nothing() {
+    let (test, commit) = released(|topic| answer(topic, false));
+    assert!(test.message().contains(&format!("held for review: smoke: {LOSS}")), "{}", test.message());
+    assert_eq!((test.repository.tip(&test.branch), test.serving()), (Some(commit), [2, 0]));
     assert!(test.transcripts().contains("The ANT is an animal. <related>"));
     test.assert_only_transcripts_have("animal");
+}
+
+#[test]
+fn one_text_rejects_a_release_until_a_person_accepts_it() {
+    let (mut test, _) = released(|_| "Ask our staff.".to_owned());
+    let cause = test.last_rejection().cause().to_owned();
+    assert!(cause.starts_with("the candidate gives one text") && cause.ends_with("as in case \"ant\""), "{cause}");
 
     let accepted = test.accept("plain");
     assert_eq!(accepted.outcome, Some(RolloutOutcome::Promoted));
     let record = &accepted.metrics[0].record;
-    assert_eq!(record.last[0].warnings, ["a person has waived that the version has lost the block \"related\""]);
+    assert_eq!(record.last[0].warnings, ["a person has waived that the version gives one text to most messages"]);
     assert_eq!(record.response_changes().unwrap().rows().last().unwrap().candidate, "in 0 of 3 cases");
 }
 
@@ -145,7 +157,8 @@ fn in_place_a_release_is_compared_with_the_last_good_one_also_after_a_restart() 
     assert!(remembered.contains("related") && !remembered.contains("animal"), "{remembered}");
 
     let bad = app.release("2.0 # by", "plain # by", 60);
-    app.assert(Degraded, "False", "rejected release");
-    app.test.assert_result(&bad, "the candidate has lost the block");
-    assert_eq!(app.host.requests().len(), 1);
+    app.test.assert_result(&bad, "Held(\"users already get this release, and it needs a review: smoke: the block");
+    assert_eq!(app.host.requests().len(), 0);
+    app.approve();
+    app.test.assert_result(&bad, "Live(");
 }

@@ -47,6 +47,8 @@ pub enum CaseFinding {
     FailingOnBoth,
     /// It needs more tries.
     Undecided,
+    /// It has passed, and shows a change that needs a review.
+    Changed,
     Flaky,
     /// Stable keeps failing, and the candidate passes.
     Fixed,
@@ -61,6 +63,7 @@ impl CaseFinding {
             Self::Unanswered => "unanswered",
             Self::FailingOnBoth => "failing on both",
             Self::Undecided => "undecided",
+            Self::Changed => "changed",
             Self::Flaky => "flaky",
             Self::Fixed => "fixed",
             Self::Passed => "passed",
@@ -74,7 +77,7 @@ impl CaseFinding {
 
     /// Whether the candidate has shown that it can pass the case.
     pub fn is_pass(self) -> bool {
-        matches!(self, Self::Flaky | Self::Fixed | Self::Passed)
+        matches!(self, Self::Changed | Self::Flaky | Self::Fixed | Self::Passed)
     }
 }
 

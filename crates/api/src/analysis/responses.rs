@@ -12,6 +12,9 @@ use super::confirm::CaseTries;
 /// So many cases must show a lost part, or share a text.
 pub const MIN_CASES: usize = 3;
 
+/// `conversation.reviewFactor`: a figure has changed much if it has doubled or halved.
+pub const DEFAULT_REVIEW_FACTOR: f64 = 2.0;
+
 /// How many cases and parts the state remembers of the last good release.
 const MAX_REMEMBERED_CASES: usize = 100;
 const MAX_REMEMBERED_PARTS: usize = 400;
@@ -27,7 +30,7 @@ pub enum PartKind {
     Fence,
     /// The whole answer is valid JSON.
     Json,
-    /// A list in the response that has items.
+    /// A list of sources in the response that has items.
     List,
     Field,
     Event,
@@ -46,7 +49,7 @@ impl ResponsePart {
         Self { kind, name: name.to_owned() }
     }
 
-    /// Whether its loss fails a release. Harmless changes of a model add and remove the others.
+    /// Whether its loss needs a review. Harmless changes of a model add and remove the others.
     pub fn is_guarded(&self) -> bool {
         match self.kind {
             PartKind::Tool | PartKind::Block | PartKind::Fence | PartKind::Json | PartKind::List => true,
@@ -90,9 +93,36 @@ pub struct ResponseTraits {
     pub milliseconds: u32,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tokens: Option<u32>,
-    /// The length of each list, by its name.
-    #[serde(skip)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub input_tokens: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub output_tokens: Option<u32>,
+    /// The tools whose calls have all failed.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub failed: BTreeSet<String>,
+    /// `None`: a release before 0.8.0 has remembered the response.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub wording: Option<AnswerWording>,
+    /// The length of each list of sources, by its name.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub items: BTreeMap<String, u32>,
+    /// Some text of each block and list. It is never stored.
+    #[serde(skip)]
+    pub samples: BTreeMap<ResponsePart, String>,
+}
+
+/// How the answers of one conversation read.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct AnswerWording {
+    /// Its English name. `None`: the answers are too short to tell, or are data.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub language: Option<String>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_refusal: bool,
+    /// Whether an answer has a block such as `<think>`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub shows_reasoning: bool,
 }
 
 impl ResponseTraits {
@@ -100,8 +130,22 @@ impl ResponseTraits {
         self.parts.contains(&ResponsePart::new(PartKind::Tool, tool)) && !self.awaited.contains(tool)
     }
 
+    /// A call counts only if it succeeds, and a list whatever its items are.
+    pub fn has(&self, part: &ResponsePart) -> bool {
+        match part.kind {
+            PartKind::Tool if self.failed.contains(&part.name) => false,
+            PartKind::List if self.parts.contains(&ResponsePart::new(PartKind::Field, &part.name)) => true,
+            _ => self.parts.contains(part),
+        }
+    }
+
     /// Adds what a further turn carries.
     pub fn extend(&mut self, other: &Self) {
+        let has_worked = |traits: &Self, tool: &str| traits.has(&ResponsePart::new(PartKind::Tool, tool));
+        let failed =
+            self.failed.union(&other.failed).filter(|tool| !has_worked(self, tool) && !has_worked(other, tool));
+        self.failed = failed.cloned().collect();
+        self.samples.extend(other.samples.clone());
         self.parts.extend(other.parts.iter().cloned());
         self.awaited.extend(other.awaited.iter().cloned());
         self.is_cut_off |= other.is_cut_off;
@@ -126,7 +170,7 @@ impl RememberedResponses {
         let parts = BTreeSet::from_iter(traits.parts.iter().filter(|part| part.is_guarded()).cloned());
         let used: usize = self.0.values().map(|known| known.parts.len()).sum();
         if self.0.len() < MAX_REMEMBERED_CASES && used + parts.len() <= MAX_REMEMBERED_PARTS {
-            self.0.entry(id.to_owned()).or_insert(ResponseTraits { parts, items: BTreeMap::new(), ..traits.clone() });
+            self.0.entry(id.to_owned()).or_insert(ResponseTraits { parts, samples: BTreeMap::new(), ..traits.clone() });
         }
     }
 
@@ -166,6 +210,7 @@ pub enum Loss {
     Approval(String),
     /// The candidate gives one text to most messages.
     OneText,
+    /// This and the next one have rejected releases before 0.8.0. Histories and waivers have them.
     CutOff,
     Part(ResponsePart),
 }
@@ -198,7 +243,7 @@ pub struct ConfirmedLoss {
     pub clue: Option<LossClue>,
 }
 
-/// What else the answers without a part have in common. It fails nothing, but points at the cause.
+/// What else the answers without a part have in common. Only releases before 0.8.0 have written it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum LossClue {

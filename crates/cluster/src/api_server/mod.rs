@@ -45,9 +45,11 @@ use changes::ChangeFeed;
 use discovery::{Discovery, Resource};
 use hidden_names::HiddenNames;
 use informer::Informer;
+use kube::api::LogParams;
 use request::{ApiOperation, Http, RequestTarget};
 use serin_api::names::WORKLOAD_LABEL;
 use serin_api::neighbours::{ROUTE_NEIGHBOURS, watched_neighbours};
+use serin_api::pods::LogWindow;
 use serin_api::workload::STATEFUL_SET;
 use serin_base::object::{Kind, Object, ObjectKey};
 use serin_manifest::Namespaces;
@@ -378,6 +380,21 @@ impl ClusterReader for ApiServer {
         let response = self.writer.send_to(path, &RequestTarget::of(account), &created).await?;
         let token = response.body["status"]["token"].as_str().map(str::to_owned);
         token.ok_or_else(|| ClusterError::Unavailable { why: "the response has no token".to_owned() })
+    }
+
+    async fn log(&self, namespace: &str, window: LogWindow<'_>) -> Result<String, ClusterError> {
+        let target = RequestTarget { kind: &Kind::POD, namespace, name: window.pod };
+        let operation = ApiOperation::Log(LogParams {
+            container: Some(window.container.to_owned()),
+            since_time: Some(window.since),
+            tail_lines: window.lines.try_into().ok(),
+            limit_bytes: window.bytes.try_into().ok(),
+            timestamps: true,
+            ..LogParams::default()
+        });
+        let path = target.path_in(&*self.resource(&Kind::POD).await?);
+        let text = |bytes: &[u8]| Ok(String::from_utf8_lossy(bytes).into_owned());
+        Ok(self.http.send_with(path, &target, &operation, text).await?.body)
     }
 
     fn changes(&self) -> BoxStream<'static, ObjectKey> {

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kube::api::{DeleteParams, GetParams, ListParams, Patch, PatchParams, PostParams, Preconditions};
+use kube::api::{DeleteParams, GetParams, ListParams, LogParams, Patch, PatchParams, PostParams, Preconditions};
 use kube::client::Body;
 use kube::core::request::Request;
 use serde_json::{Map, Value};
@@ -21,6 +21,9 @@ use serin_base::object::{FieldManager, Kind, ObjectKey, Part};
 
 /// The time limit of a read.
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A release waits for the log of its tests, and a kubelet may be unreachable.
+const LOG_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The time limit of a write. The API server waits up to 30 s for an admission webhook, and may
 /// then ignore it. If Serin gave up earlier, the write would never succeed.
@@ -77,6 +80,7 @@ pub(super) enum ApplyMode {
 pub(super) enum ApiOperation<'a> {
     Get,
     List(ListParams),
+    Log(LogParams),
     /// Lists the metadata only.
     ListNames(ListParams),
     Create {
@@ -102,7 +106,7 @@ pub(super) enum ApiOperation<'a> {
 impl ApiOperation<'_> {
     fn verb(&self) -> &'static str {
         match self {
-            Self::Get => "get",
+            Self::Get | Self::Log(_) => "get",
             Self::List(_) | Self::ListNames(_) => "list",
             Self::Create { .. } => "create",
             Self::Apply { .. } | Self::Merge { .. } => "patch",
@@ -113,6 +117,7 @@ impl ApiOperation<'_> {
     fn timeout(&self) -> Duration {
         match self {
             Self::Get | Self::List(_) | Self::ListNames(_) => REQUEST_TIMEOUT,
+            Self::Log(_) => LOG_TIMEOUT,
             Self::Create { .. } | Self::Apply { .. } | Self::Merge { .. } | Self::Delete { .. } => WRITE_TIMEOUT,
         }
     }
@@ -199,6 +204,7 @@ impl Http {
         let name = target.name;
         let built = match operation {
             ApiOperation::Get => request.get(name, &GetParams::default()),
+            ApiOperation::Log(params) => request.logs(name, params),
             ApiOperation::List(params) => request.list(params),
             ApiOperation::ListNames(params) => request.list_metadata(params),
             ApiOperation::Create { body } => {

@@ -35,6 +35,7 @@ pub(crate) use faults::{DeliveryRule, FaultRule};
 use crate::secrecy::without_values;
 use crate::{Cluster, ClusterError, ClusterReader, one_or_all, with_label, with_text};
 use requests::SERIN;
+use serin_api::pods::LogWindow;
 use serin_api::workload::{STATEFUL_SET, stable_name, tested_workload};
 use serin_base::ids::{AgentKey, Uid};
 use serin_base::object::{Apply, EventRecord, Kind, MergePatch, Object, ObjectKey, Part};
@@ -46,6 +47,9 @@ pub type Admission = Box<dyn Fn(&Object) -> Result<(), String> + Send + Sync>;
 
 /// Chooses how the pods of a Deployment behave, from its key and its pod template.
 pub type PodScript = Box<dyn Fn(&ObjectKey, &Value) -> PodBehaviour + Send>;
+
+/// The lines that a pod has logged from a time on, each with its time.
+pub type LogScript = Arc<dyn Fn(&Object, Timestamp) -> Result<String, ClusterError> + Send + Sync>;
 
 /// How a new pod behaves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -165,6 +169,11 @@ impl SimulatedCluster {
     /// Sets how new pods behave.
     pub fn set_pod_script(&self, script: PodScript) {
         self.state.lock().pod_script = script;
+    }
+
+    /// Sets what pods log. By default, they log nothing.
+    pub fn set_log_script(&self, script: LogScript) {
+        self.state.lock().log_script = Some(script);
     }
 
     /// Makes ready pods of a Deployment fail for good. Returns how many failed. The status of the
@@ -469,6 +478,12 @@ impl ClusterReader for SimulatedCluster {
             state.check_served(&key.kind)?;
             Ok(state.visible(key))
         })
+    }
+
+    async fn log(&self, namespace: &str, window: LogWindow<'_>) -> Result<String, ClusterError> {
+        let script = self.state.lock().log_script.clone();
+        let pod = script.as_ref().and_then(|_| self.live(&ObjectKey::new(Kind::POD, namespace, window.pod)));
+        script.zip(pod).map_or(Ok(String::new()), |(script, pod)| script(&pod, window.since))
     }
 
     async fn list(&self, kind: &Kind, namespace: Option<&str>) -> Result<Vec<Arc<Object>>, ClusterError> {

@@ -27,17 +27,20 @@ pub enum NotificationEvent {
     Promoted,
     /// It was rolled back.
     RolledBack,
+    /// A release that users already get may have a fault.
+    Suspect,
     /// The agent has a problem that does not end by itself.
     Stuck,
 }
 
 impl NotificationEvent {
     /// All events, by their names in the settings.
-    pub(crate) const NAMES: [(&str, Self); 5] = [
+    pub(crate) const NAMES: [(&str, Self); 6] = [
         ("started", Self::Started),
         ("waiting", Self::Waiting),
         ("promoted", Self::Promoted),
         ("rolled-back", Self::RolledBack),
+        ("suspect", Self::Suspect),
         ("stuck", Self::Stuck),
     ];
 
@@ -70,6 +73,8 @@ pub struct Notification {
     pub(crate) name: Option<String>,
     /// For people, in the place of `detail`: the cause of a rejection, and how to overrule it.
     pub(crate) explanation: Vec<String>,
+    /// What has changed, the largest change first.
+    pub review: Vec<String>,
     /// The mode in which the version has failed. In place, users still get it.
     pub(crate) mode: RolloutMode,
     /// The rollout or the agent on the web page.

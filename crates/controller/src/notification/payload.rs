@@ -23,6 +23,7 @@ impl Notification {
                 let words = self.mode.words();
                 format!("{} {candidate}{}", words.rejected, words.after_rejected)
             }
+            NotificationEvent::Suspect => "the live release may have a fault".to_owned(),
             NotificationEvent::Stuck => "stuck".to_owned(),
         };
         format!("{} in {}: {what}", self.agent, self.cluster)
@@ -34,7 +35,8 @@ impl Notification {
         let commit = self.commit.as_ref().filter(|commit| !headline.contains(commit.short()));
         let commit = commit.map(|commit| format!("commit {}", commit.short()));
         let details = if self.explanation.is_empty() { vec![self.detail.clone()] } else { self.explanation.clone() };
-        let lines = [headline].into_iter().chain(details).chain(commit).filter(|line| !line.is_empty());
+        let review = self.review.iter().map(|line| format!("review: {line}"));
+        let lines = [headline].into_iter().chain(details).chain(review).chain(commit).filter(|line| !line.is_empty());
         let lines: Vec<String> = lines.map(|line| shorten(&one_line(&line), MAX_CHARS)).collect();
         match kind {
             RecipientKind::Slack => (slack(&lines, self.url.as_deref()), "application/json"),
@@ -58,6 +60,9 @@ impl Notification {
                 "candidate": candidate, "commit": commit, "message": self.headline(), "detail": detail,
             },
         });
+        if !self.review.is_empty() {
+            event["data"]["review"] = json!(self.review);
+        }
         url.iter().for_each(|url| event["data"]["url"] = url.as_str().into());
         event
     }
@@ -103,6 +108,7 @@ mod tests {
             name: None,
             mode: Default::default(),
             explanation: Vec::new(),
+            review: Vec::new(),
             url: None,
             at: jiff::Timestamp::UNIX_EPOCH,
         }

@@ -191,7 +191,7 @@ const SETTINGS: &[(&str, &[Setting])] = &[
         setting("notifications[].caFile", Recipient, "run", "FILE", "",
             "PEM CA bundle to trust in addition to the system CAs"),
         setting("notifications[].events", Recipient, "run", "EVENT...", "",
-            "Events to send: started, waiting, promoted, rolled-back or stuck [default: all]"),
+            "Events to send: started, waiting, promoted, rolled-back, suspect or stuck [default: all]"),
         setting("notifications[].namespaces", Recipient, "run", "NAME...", "",
             "Notify only about agents in these namespaces [default: all]"),
         setting("notifications[].labels", Recipient, "run", "KEY=VALUE...", "",

@@ -284,6 +284,14 @@ impl<'a> AgentContext<'a> {
         progress_deadline(self.edited_object())
     }
 
+    /// Whether Serin compares the logs of both versions.
+    pub(crate) fn reads_logs(&self) -> bool {
+        self.safeguards.needs_proof
+            && self.mode.runs_pods()
+            && has_workload_ref(&self.world.agent)
+            && self.edited_object().annotation(names::LOGS_ANNOTATION) != Some(names::LOGS_IGNORE)
+    }
+
     /// The freeze that holds rollouts now.
     pub(crate) fn freeze(&self) -> Option<ActiveFreeze> {
         active_freeze(&self.world.blockers.freezes, self.now)

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use super::review;
 use crate::input::context::AgentContext;
 use crate::input::version::{AgentVersion, read_versions};
 use crate::input::world::World;
@@ -68,6 +69,7 @@ pub(super) fn conversation_request(
         known_cases: agent.safeguards.reviews_new_cases.then(|| agent.state.released_cases()),
         waived: WaivedTests::default(),
         kept_parts: agent.state.parts_before_revert(),
+        logs: None,
         remembered: evidence.map(|evidence| evidence.responses.clone()),
         draws: metric.verdict.as_ref().map(|rule| rule.max_samples.saturating_sub(drawn).min(DRAWS)),
         verdict: metric.verdict.clone(),
@@ -174,8 +176,13 @@ fn pricing(version: &AgentVersion) -> Result<Pricing, String> {
     Pricing::read(&*provider.ok_or("`cost` needs the CRD of Providers")?)
 }
 
-/// The ConfigMaps and Providers that the conversations need. At rest, only those with stable do.
+/// The ConfigMaps and Providers that the tests and the review need.
 pub fn needed_inputs(world: &World) -> BTreeSet<ObjectKey> {
+    &inputs_of_conversations(world) | &review::texts::needed_config_maps(world)
+}
+
+/// At rest, only the conversations with stable need any.
+fn inputs_of_conversations(world: &World) -> BTreeSet<ObjectKey> {
     let template = |name: &str| world.analysis.templates.as_ref()?.get(name)?.clone().ok();
     let mut templates = world.analysis.templates.iter().flat_map(|all| all.values()).flatten();
     if !templates.any(|template| ConversationQuery::is_in(template)) {

@@ -9,6 +9,7 @@
 
 use jiff::SignedDuration;
 
+use super::review;
 use crate::input::context::AgentContext;
 use crate::input::deployed::{DeployUpdate, VersionOrigin};
 use crate::releases;
@@ -94,6 +95,7 @@ fn decide(agent: &AgentContext<'_>, next: &mut Transition) {
     }
     let Some(mut rollout) = next.state.active.take() else { return start_if_new(agent, next) };
     let outcome = veto(agent, &rollout).unwrap_or_else(|| outcome_of(agent, &mut rollout, next));
+    let outcome = review::apply(agent, &rollout, outcome, next);
     next.wake_at = Some(agent.now);
     let mut error = None;
     match outcome {

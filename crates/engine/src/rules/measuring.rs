@@ -6,6 +6,7 @@
 
 use jiff::{SignedDuration, Timestamp};
 
+use super::review;
 use crate::facts::Fact;
 use crate::input::context::AgentContext;
 use crate::input::serving::Serving;
@@ -180,6 +181,7 @@ impl<'a> Measuring<'a> {
                     .ok()
                     .map(|request| ConversationRequest {
                         overdue_before: self.overdue_before(),
+                        logs: review::logs::of_tests(self.agent).filter(|_| query.compares_responses && step > 0),
                         waived: waivers::of_metric(self.agent, template.name(), metric).unwrap_or_default(),
                         ..request
                     })

@@ -24,6 +24,7 @@
 //! | Which change is committed? | `decision` |
 //! | How many pods and how much traffic does each version get? | `replicas`, `routes`, `draining` |
 //! | What proves a version broken, and when is it held instead? | `pods/broken`, `before_rollback`, `control`, then `held` |
+//! | Which changes need a review? What do the logs show? | `review` |
 //! | When does stable take the traffic back? | `rollback` |
 //! | Why does no user reach a candidate during its tests? | `isolation` |
 //! | What ends each wait? What replaces a stuck promotion? | `wait_end`, `standstill`, then `inherited` |
@@ -60,6 +61,7 @@ mod rejection;
 pub mod remembered;
 pub(crate) mod replicas;
 pub(crate) mod restarts;
+pub(crate) mod review;
 pub(crate) mod rollback;
 pub(crate) mod routes;
 pub(crate) mod running;

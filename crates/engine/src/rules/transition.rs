@@ -7,6 +7,7 @@
 
 use jiff::{SignedDuration, Timestamp};
 
+use super::review;
 use crate::facts::Fact;
 use crate::input::context::AgentContext;
 use crate::input::deployed::{DeployUpdate, VersionOrigin};
@@ -58,6 +59,7 @@ pub(crate) fn next(agent: &AgentContext<'_>) -> Transition {
     running::run_check(agent, &mut next);
     standstill::update(agent, &mut next);
     held::update(agent, &mut next);
+    review::logs::watch(agent, &mut next);
     crate::releases::update(agent, &mut next);
     untold::update(agent, &mut next);
     if let Some(at) = inherited::room_check_at(agent, &next.state) {
@@ -244,9 +246,10 @@ fn with_overrides(
     outcome: PhaseOutcome,
     next: &mut Transition,
 ) -> (PhaseOutcome, Wait) {
-    // 1. The background analysis is a measurement like that of a step, so the rules below must see
-    //    its failure.
+    // 1. The background analysis and the review are measurements like those of a step, so the rules
+    //    below must see their results.
     let (outcome, watch) = background::watch(agent, rollout, outcome, next);
+    let outcome = review::apply(agent, rollout, outcome, next);
 
     // 2. A freeze, git, the tool or a new Secret can stop any progress, but never a failure.
     let outcome = held_by(agent, &next.state, rollout, &outcome).map_or(outcome, PhaseOutcome::Stay);

@@ -46,6 +46,8 @@ pub enum CheckOutcome {
     Passed,
     /// The version misses cases that would hold no rollout, or the test saw nothing. This is final.
     Tolerated(String),
+    /// The responses differ much from those of the last good release. This is final.
+    Changed(String),
     NotRun(String),
     Pending,
     Failed(String),
@@ -74,6 +76,6 @@ impl CheckRecord {
 
 impl CheckOutcome {
     pub fn is_final(&self) -> bool {
-        matches!(self, Self::Passed | Self::Tolerated(_))
+        matches!(self, Self::Passed | Self::Tolerated(_) | Self::Changed(_))
     }
 }

@@ -28,6 +28,7 @@ pub mod release_check;
 pub mod releases;
 pub mod replaced;
 pub(crate) mod restart;
+pub(crate) mod review;
 pub mod routing;
 pub mod side_records;
 pub mod stability;

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::control::RestartCheck;
 use super::hold::{Hold, ReviewedTests};
+use super::review::ReleaseReview;
 use crate::state::check::{CheckCause, CheckRecord};
 use crate::state::failure::{PendingFailure, StandIn};
 use crate::state::images::ImageRecord;
@@ -163,6 +164,8 @@ pub struct RunningVersion {
     pub(crate) known_cases: Option<Box<KnownCases>>,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) unguarded: Option<UnguardedCases>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) review: Option<Box<ReleaseReview>>,
     /// Whether stable may still have pods of a promotion that was reverted or replaced.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) is_restoring: bool,

@@ -32,6 +32,9 @@ pub struct StatusDetails {
     /// Set while the release is held.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hold: Option<HoldKind>,
+    /// The review of the last rollout, while the agent has its version.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub review: Vec<String>,
     /// What weakens the protection of the agent, or makes the rest of the status imprecise.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,

@@ -43,7 +43,7 @@ pub(super) fn warning(state: &RolloutState) -> Option<String> {
     match &state.pods.running.retest.as_ref()?.result {
         CheckOutcome::NotRun(why) => Some(format!("stable could not be tested after the rollback ({why})")),
         CheckOutcome::Tolerated(why) => Some(format!("stable missed some cases after the last rollback ({why})")),
-        CheckOutcome::Passed | CheckOutcome::Pending | CheckOutcome::Failed(_) => None,
+        CheckOutcome::Passed | CheckOutcome::Changed(_) | CheckOutcome::Pending | CheckOutcome::Failed(_) => None,
     }
 }
 

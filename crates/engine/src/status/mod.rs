@@ -92,7 +92,8 @@ pub(crate) fn render(
         release: released.details,
         revert: report.revert.clone(),
         hold: next.state.hold().map(|hold| hold.kind),
-        warnings: Vec::from_iter(next.state.unguarded_warning()),
+        review: review_lines(agent, &next.state),
+        warnings: next.state.alert().map(str::to_owned).into_iter().chain(next.state.unguarded_warning()).collect(),
         old_stable_pods: old_stable_pods(agent, &next.state),
         is_rollback_blocked: rollback::is_blocked(agent, &next.state),
         skipped_steps: next.state.active.iter().flat_map(|rollout| skipped_steps(agent, rollout)).collect(),
@@ -102,6 +103,12 @@ pub(crate) fn render(
         status.insert("details".into(), json!(details));
     }
     finish(agent.world, status, &conditions, agent.now)
+}
+
+fn review_lines(agent: &AgentContext<'_>, state: &RolloutState) -> Vec<String> {
+    let latest = agent.candidate.as_ref().unwrap_or(&agent.stable);
+    let review = state.pods.running.review.as_ref().filter(|review| review.version == latest.digest);
+    review.map(|review| review.lines(&agent.key)).unwrap_or_default()
 }
 
 /// See [`StatusDetails::old_stable_pods`].

@@ -102,7 +102,7 @@ impl ModeStatus for InPlaceStatus {
     }
 
     fn findings(&self, agent: &AgentContext<'_>, next: &Transition) -> Vec<ReleaseFinding> {
-        findings::of_workload(agent, &next.state)
+        findings::of_workload(agent, next)
     }
 
     /// Without pods of its own, Serin has nothing else in progress than the verdict.

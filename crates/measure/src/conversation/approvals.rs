@@ -1,9 +1,10 @@
 //! Recognizes the requests for approval in a response, and the tools that they are about.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use serde_json::Value;
 
+use super::call_results::{CallResults, MAX_TEXT_BYTES};
 use super::events::types_of;
 use serin_api::analysis::conversation::ToolCall;
 
@@ -13,13 +14,8 @@ pub(super) const ADK_REQUEST: &str = "adk_request_confirmation";
 /// The lists of requests of LangGraph, AG-UI and OpenAI's Agents SDK.
 const REQUEST_LISTS: [&str; 3] = ["__interrupt__", "interrupts", "interruptions"];
 
-const ID_FIELDS: [&str; 4] = ["toolCallId", "tool_call_id", "call_id", "id"];
-
-/// How many calls, and how many texts in requests, one turn keeps.
+/// How many texts in requests one turn keeps.
 const MAX_KEPT: usize = 1000;
-
-/// Longer texts are neither names nor IDs.
-const MAX_TEXT_BYTES: usize = 256;
 
 #[derive(Default)]
 pub(super) struct ApprovalRequests {
@@ -28,20 +24,12 @@ pub(super) struct ApprovalRequests {
     named: BTreeSet<String>,
     /// The texts in all requests.
     mentioned: BTreeSet<String>,
-    /// The name of each call, by its ID.
-    calls: BTreeMap<String, String>,
 }
 
 impl ApprovalRequests {
     /// Reads one object of a response, but not the objects in it.
     pub(super) fn add(&mut self, object: &Value) {
-        let id = ID_FIELDS.iter().find_map(|field| object[field].as_str()).filter(|id| id.len() <= MAX_TEXT_BYTES);
         let name = || ToolCall::name_in(object).filter(|name| name.len() <= MAX_TEXT_BYTES && *name != ADK_REQUEST);
-        if let Some(id) = id.filter(|_| self.calls.len() < MAX_KEPT)
-            && let Some(name) = name()
-        {
-            self.calls.insert(id.to_owned(), name.to_owned());
-        }
         if is_request(object) {
             self.has_any = true;
             self.named.extend(name().map(str::to_owned));
@@ -59,8 +47,8 @@ impl ApprovalRequests {
 
     /// The tools that a request names, itself or by the ID of a call. Those that the response has
     /// not `called` count only as the request's own.
-    pub(super) fn awaited_tools(&self, called: &BTreeSet<&str>) -> BTreeSet<String> {
-        let by_id = self.mentioned.iter().filter_map(|text| self.calls.get(text));
+    pub(super) fn awaited_tools(&self, called: &BTreeSet<&str>, calls: &CallResults) -> BTreeSet<String> {
+        let by_id = self.mentioned.iter().filter_map(|text| calls.name_of(text));
         let mentioned = self.mentioned.iter().chain(by_id).filter(|name| called.contains(name.as_str()));
         mentioned.chain(&self.named).cloned().collect()
     }

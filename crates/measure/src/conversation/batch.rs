@@ -7,8 +7,10 @@ use super::confirm::{
     CaseHistory, ConfirmError, ConfirmedRun, EarlierFailures, ErrorBursts, LoadLimit, OUTAGE_WAIT, ResponseRules,
     TryLedger,
 };
+use super::logged_errors::SuspectedKinds;
 use super::transcripts::MissedCases;
 use super::{CaseLog, CaseRunner, HOTFIX_HINT, shortened_in_tests};
+use crate::logs::LogLedger;
 use crate::no_value::NoValue;
 use crate::{Observation, Places};
 use serin_api::analysis::conversation::TestCase;
@@ -36,6 +38,8 @@ pub struct FinishedConversations {
     pub(super) load: Mutex<LoadLimit>,
     pub log: CaseLog,
     pub(super) missed: MissedCases,
+    pub(crate) logs: LogLedger,
+    pub(super) suspected_kinds: SuspectedKinds,
 }
 
 #[derive(Clone, Copy)]
@@ -74,6 +78,7 @@ pub(super) async fn hold(
             waived,
             kept_parts: request.kept_parts.clone(),
             remembered,
+            ..ResponseRules::of(&request.query)
         });
     }
     let mut observed = run_cases(&cases, runner, target, request, finished, limits).await?;

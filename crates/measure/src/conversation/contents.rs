@@ -5,8 +5,11 @@ use std::collections::BTreeSet;
 use serde_json::{Map, Value, json};
 
 use super::approvals::{ADK_REQUEST, ApprovalRequests};
+use super::call_results::CallResults;
 use super::events::{CALL_FIELDS, StreamEvent, called_tools, types_of};
 use super::reasoning::is_reasoning;
+use super::source_lists::sample_of_sources;
+use super::token_counts::NoticedTokens;
 use serin_api::analysis::conversation::ToolCall;
 use serin_api::analysis::conversation::{Answer, TestTurn, TextReading};
 use serin_api::analysis::responses::{PartKind, ResponsePart, ResponseTraits};
@@ -64,6 +67,8 @@ pub(super) struct ContentsReader {
     has_stop_reason: bool,
     approvals: ApprovalRequests,
     calls: Vec<ToolCall>,
+    results: CallResults,
+    tokens: NoticedTokens,
 }
 
 impl ContentsReader {
@@ -79,12 +84,12 @@ impl ContentsReader {
             add_part(&mut self.traits, PartKind::Event, kind);
         }
         self.add_calls(event.called_tools());
-        self.walk(&event.with_name(), PartKind::List);
+        self.add_document(&event.with_name());
         // AG-UI has the result of a tool as JSON in a string.
         if event.is(&["TOOL_CALL_RESULT"])
             && let Some(Ok(result)) = event.data["content"].as_str().map(serde_json::from_str::<Value>)
         {
-            self.walk(&json!({"TOOL_CALL_RESULT": result}), PartKind::List);
+            self.add_document(&json!({"TOOL_CALL_RESULT": result}));
         }
     }
 
@@ -96,7 +101,12 @@ impl ContentsReader {
             add_part(&mut self.traits, PartKind::Field, name);
         }
         self.add_calls(called_tools(body));
-        self.walk(body, PartKind::List);
+        self.add_document(body);
+    }
+
+    fn add_document(&mut self, document: &Value) {
+        self.walk(document, PartKind::List, 0);
+        self.tokens.end_document();
     }
 
     /// Adds what it has read to the `answer`.
@@ -106,14 +116,23 @@ impl ContentsReader {
         }
         self.add_tools(&Vec::from_iter(answer.tool_calls.iter().map(|call| call.name.clone())));
         let tools = self.traits.parts.iter().filter(|part| part.kind == PartKind::Tool);
-        let awaited = self.approvals.awaited_tools(&BTreeSet::from_iter(tools.map(|part| part.name.as_str())));
+        let tools = BTreeSet::from_iter(tools.map(|part| part.name.as_str()));
+        let awaited = self.approvals.awaited_tools(&tools, &self.results);
+        self.traits.failed =
+            tools.into_iter().filter(|tool| self.results.only_fails(tool)).map(str::to_owned).collect();
         self.add_tools(&Vec::from_iter(awaited.iter().cloned()));
         self.traits.awaited = awaited.into_iter().filter(|tool| is_name(tool)).take(MAX_OF_KIND).collect();
         if self.has_approval_request() && (answer.text.trim().is_empty() || answer.reading != TextReading::Clear) {
             AWAITS_APPROVAL.clone_into(&mut answer.text);
             answer.reading = TextReading::Clear;
         }
-        Answer { noticed_calls: self.calls, traits: self.traits, has_stop_reason: self.has_stop_reason, ..answer }
+        Answer {
+            noticed_calls: self.calls,
+            noticed_tokens: self.tokens.counts(),
+            traits: self.traits,
+            has_stop_reason: self.has_stop_reason,
+            ..answer
+        }
     }
 
     pub(super) fn has_approval_request(&self) -> bool {
@@ -142,11 +161,13 @@ impl ContentsReader {
     }
 
     /// The lists in a `value` count as parts of this `kind`.
-    fn walk(&mut self, value: &Value, kind: PartKind) {
+    fn walk(&mut self, value: &Value, kind: PartKind, depth: usize) {
         match value {
-            Value::Array(items) => items.iter().for_each(|item| self.walk(item, kind)),
+            Value::Array(items) => items.iter().for_each(|item| self.walk(item, kind, depth)),
             Value::Object(fields) if !is_reasoning(value) => {
                 self.approvals.add(value);
+                self.results.add(value);
+                self.tokens.add(value, depth);
                 self.add_stop_reasons(fields);
                 for (name, inner) in fields.iter().filter(|(name, _)| !ARGUMENT_FIELDS.contains(&name.as_str())) {
                     let own_type = types_of(value).next().filter(|_| GENERIC_NAMES.contains(&name.as_str()));
@@ -157,7 +178,7 @@ impl ContentsReader {
                         add_part(&mut self.traits, PartKind::Field, name);
                     }
                     self.add_list(name, inner, kind);
-                    self.walk(inner, kind);
+                    self.walk(inner, kind, depth + 1);
                 }
             }
             _ => {}
@@ -179,8 +200,15 @@ impl ContentsReader {
     fn add_list(&mut self, name: &str, value: &Value, kind: PartKind) {
         // Lists of numbers are embeddings or the IDs of tokens. Calls count by their tools.
         let Some(items) = value.as_array().filter(|items| !items.iter().all(Value::is_number)) else { return };
-        let is_known = ANSWER_LISTS.contains(&name) || CALL_FIELDS.contains(&name);
-        if !is_known && add_part(&mut self.traits, kind, name) {
+        if ANSWER_LISTS.contains(&name) || CALL_FIELDS.contains(&name) {
+            return;
+        }
+        let sample = sample_of_sources(name, items).filter(|_| kind == PartKind::List);
+        let kind = if sample.is_some() { PartKind::List } else { PartKind::Field };
+        if add_part(&mut self.traits, kind, name)
+            && let Some(sample) = sample
+        {
+            self.traits.samples.entry(ResponsePart::new(kind, name)).or_insert(sample);
             let sum = self.traits.items.entry(name.to_owned()).or_default();
             *sum = sum.saturating_add(items.len() as u32);
         }

@@ -309,7 +309,8 @@ impl AgentEndpoint {
             return Err(CUT_OFF.to_owned());
         }
         let is_cached = line.is_cached.load(Ordering::Relaxed);
-        Ok(Answer { cost, text: within_limit(text.to_owned())?, latency, is_cached, ..answer })
+        let has_reasoning_block = after_reasoning(&answer.text).len() < answer.text.len();
+        Ok(Answer { cost, has_reasoning_block, text: within_limit(text.to_owned())?, latency, is_cached, ..answer })
     }
 
     /// Runs one conversation on a `line`, and updates the `counts` with which that has started.

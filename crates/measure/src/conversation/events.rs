@@ -157,12 +157,16 @@ impl StreamEvent {
 
 /// The types that an event or a part of a message gives itself.
 pub(super) fn types_of(value: &Value) -> impl Iterator<Item = &str> {
-    ["type", "event"].into_iter().filter_map(|field| value[field].as_str())
+    // A2A has no type for a call, so ADK and kagent mark the part in its metadata.
+    let marks = ["adk_type", "kagent_type"].into_iter().filter_map(|field| value["metadata"][field].as_str());
+    ["type", "event"].into_iter().filter_map(|field| value[field].as_str()).chain(marks)
 }
 
 pub(super) fn is_about_tool(kind: &str) -> bool {
     let kind = kind.to_lowercase();
-    ["tool", "function_call", "functioncall", "functionresponse", "mcp_call"].iter().any(|word| kind.contains(word))
+    ["tool", "function_call", "functioncall", "function_response", "functionresponse", "mcp_call"]
+        .iter()
+        .any(|word| kind.contains(word))
 }
 
 /// The tool calls that a document shows, as far as common formats tell.
@@ -191,7 +195,7 @@ fn is_end_marker(text: &str) -> bool {
     ENDS.iter().any(|end| text.trim_matches(['[', ']']).eq_ignore_ascii_case(end))
 }
 
-fn is_set(error: &Value) -> bool {
+pub(super) fn is_set(error: &Value) -> bool {
     error.is_object() || error.as_str().is_some_and(|text| !text.is_empty())
 }
 

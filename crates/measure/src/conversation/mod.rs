@@ -16,7 +16,9 @@
 //! | `response`, `events` | reads a whole body or a stream, and finds errors and missing ends |
 //! | `throttling`, `patience` | repeats refused requests, and compares the refusals of both versions |
 //! | `cache_marks` | recognizes a response from a cache |
-//! | `contents`, `approvals`, `text_traits` | `compareResponses`: what a response and its text carry |
+//! | `contents`, `approvals`, `text_traits`, `answer_wording` | `compareResponses`: what a response and its text carry |
+//! | `call_results`, `token_counts`, `source_lists`, `moved_parts` | failed calls, tokens, sources, and content in another form |
+//! | `logged_errors` | the errors that only the candidate logs during its tests |
 //! | `reasoning` | tells the reasoning of a model from its answer |
 //! | `unclear_text` | tells an empty answer from a text that Serin has missed |
 //! | `unshown` | finds a forbidden text in the events around an answer |
@@ -28,9 +30,11 @@
 //! | `known_pairs` | tests the judge |
 
 mod address;
+mod answer_wording;
 mod approvals;
 mod batch;
 mod cache_marks;
+mod call_results;
 mod case_error;
 mod confirm;
 mod contents;
@@ -47,7 +51,11 @@ mod judge_client;
 mod judge_errors;
 mod judge_reply;
 mod line;
+pub(super) mod logged_errors;
 mod login;
+mod moved_parts;
+mod source_lists;
+mod token_counts;
 mod pairs;
 mod patience;
 mod probe;

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
+use super::answer_wording::wording_of;
 use super::contents::{AWAITS_APPROVAL, add_part};
 use super::protocols::selection::NO_TEXT;
 use serin_api::analysis::conversation::{Answer, REASONING_TAGS};
@@ -63,9 +64,14 @@ pub fn traits_of(answers: &[Answer]) -> ResponseTraits {
         let latency = u32::try_from(answer.latency.as_millis()).unwrap_or(u32::MAX);
         traits.milliseconds = traits.milliseconds.saturating_add(latency);
     }
-    let counts = answers.iter().flat_map(|answer| answer.tokens.input.into_iter().chain(answer.tokens.output));
-    // Some servers always report 0 tokens.
-    traits.tokens = u32::try_from(counts.fold(0, u64::saturating_add)).ok().filter(|sum| *sum > 0);
+    let sum = |count: fn(&Answer) -> Option<u64>| {
+        // Some servers always report 0 tokens.
+        u32::try_from(answers.iter().filter_map(count).fold(0, u64::saturating_add)).ok().filter(|sum| *sum > 0)
+    };
+    traits.input_tokens = sum(|answer| answer.tokens.input.or(answer.noticed_tokens.input));
+    traits.output_tokens = sum(|answer| answer.tokens.output.or(answer.noticed_tokens.output));
+    traits.tokens = traits.input_tokens.into_iter().chain(traits.output_tokens).reduce(u32::saturating_add);
+    traits.wording = Some(wording_of(answers));
     traits
 }
 
@@ -88,15 +94,20 @@ fn add_text(traits: &mut ResponseTraits, text: &str) {
                 add_part(traits, PartKind::Markdown, name);
             }
             prose += line;
+            prose.push('\n');
         }
     }
-    let opened = BTreeSet::from_iter(prose.split('<').skip(1).filter_map(|rest| rest.split([' ', '>']).next()));
+    let opened = BTreeSet::from_iter(prose.split('<').skip(1).filter_map(|rest| rest.split([' ', '>', '\n']).next()));
     for tag in opened.iter().filter_map(|tag| tag.strip_prefix('/')).filter(|tag| opened.contains(tag)) {
         let lowercase = tag.to_lowercase();
         if HTML_TAGS.contains(&lowercase.as_str()) {
             add_part(traits, PartKind::Markdown, "HTML");
         } else if !REASONING_TAGS.contains(&lowercase.as_str()) {
-            add_part(traits, PartKind::Block, tag);
+            let block = prose.split_once(&format!("</{tag}>")).and_then(|(before, _)| before.rsplit_once('>'));
+            if add_part(traits, PartKind::Block, tag) {
+                let text = block.map_or("", |(_, text)| text.trim());
+                traits.samples.entry(ResponsePart::new(PartKind::Block, tag)).or_insert_with(|| text.to_owned());
+            }
         }
     }
 }
@@ -136,11 +147,7 @@ impl TextDigest {
     }
 }
 
-pub(crate) fn ends_within_sentence(answers: &[Answer]) -> bool {
-    last_text(answers).is_some_and(|text| text.trim_end().ends_with(|last: char| last.is_alphanumeric() || last == ','))
-}
-
-fn last_text(answers: &[Answer]) -> Option<&str> {
+pub(super) fn last_text(answers: &[Answer]) -> Option<&str> {
     let answer = answers.last()?;
     Some(answer.exchanges.last().map_or(&answer.text, |exchange| &exchange.text))
 }

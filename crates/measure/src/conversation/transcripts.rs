@@ -80,9 +80,13 @@ impl MissedCases {
     }
 
     /// Those that a history has room for, the worst first. `confirmed` finds the result of all
-    /// tries of a case.
-    pub(super) fn worst(&self, confirmed: impl Fn(usize) -> Option<ConfirmedCase>) -> Vec<CaseTranscript> {
-        let mut transcripts = Vec::new();
+    /// tries of a case. `changed` has the passed cases that show a large change.
+    pub(super) fn worst(
+        &self,
+        confirmed: impl Fn(usize) -> Option<ConfirmedCase>,
+        changed: BTreeMap<usize, CaseTranscript>,
+    ) -> Vec<CaseTranscript> {
+        let mut transcripts = Vec::from_iter(changed.into_values());
         for (number, mut transcript) in self.0.lock().clone() {
             if let Some(case) = confirmed(number) {
                 transcript.finding = Some(case.finding);

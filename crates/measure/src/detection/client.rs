@@ -181,6 +181,12 @@ impl ProbeClient {
         (!depends_on_message).then_some(suspicion)
     }
 
+    /// The card of an A2A agent at this `path`, or at the root. Null if there is none.
+    pub(super) async fn agent_card(&self, path: &str) -> Value {
+        let below_path = format!("{path}/.well-known/agent-card.json");
+        self.first_document(&[&below_path, "/.well-known/agent-card.json", "/.well-known/agent.json"]).await
+    }
+
     /// The first document at one of the `paths` that is an object. Null if there is none.
     pub(super) async fn first_document(&self, paths: &[&str]) -> Value {
         for path in paths {

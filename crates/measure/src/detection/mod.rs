@@ -43,6 +43,7 @@ use tokio::time::Instant;
 
 use crate::conversation::{AgentEndpoint, AgentServer};
 use crate::{Credentials, HttpMetricSource};
+use serin_base::object::items;
 
 /// No attempt starts after this time. Each attempt can take a full conversation timeout.
 const TIME_LIMIT: Duration = Duration::from_secs(300);
@@ -89,6 +90,16 @@ pub struct DetectedProtocol {
 }
 
 impl DetectedProtocol {
+    /// The example messages in the card of an A2A agent.
+    pub async fn examples_of_card(&self) -> Vec<String> {
+        if self.fields["protocol"] != "a2a" {
+            return Vec::new();
+        }
+        let card = self.client.agent_card(self.fields["path"].as_str().unwrap_or_default().trim_end_matches('/')).await;
+        let examples = items(&card["skills"]).flat_map(|skill| items(&skill["examples"]));
+        examples.filter_map(|example| Some(example.as_str()?.to_owned())).collect()
+    }
+
     /// The agent, with the current `fields`.
     pub fn endpoint(&self) -> Result<AgentEndpoint, String> {
         self.client.endpoint(&read_query(&self.fields)?)

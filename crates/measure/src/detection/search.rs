@@ -177,9 +177,7 @@ impl<'a> ProtocolSearch<'a> {
     }
 
     async fn described_targets(&self, paths: ServerPaths<'_>) -> Vec<ChatTarget> {
-        let below_path = format!("{}/.well-known/agent-card.json", paths.named);
-        let card =
-            self.client.first_document(&[&below_path, "/.well-known/agent-card.json", "/.well-known/agent.json"]).await;
+        let card = self.client.agent_card(paths.named).await;
         let mut targets = Vec::new();
         for recipe in paths.listing_recipes() {
             if let Some(list) = &recipe.detect.list

@@ -18,6 +18,7 @@ use crate::conversation::OAuthTokens;
 use crate::{FinishedConversations, MeasurementAccess, Observation, SessionApi};
 use serin_api::analysis::RolloutAnalysis;
 use serin_api::analysis::conversation::ChatProtocol;
+use serin_api::pods::LogWindow;
 use serin_base::ids::{AgentKey, RolloutId};
 use serin_base::object::{Kind, Object, ObjectKey};
 use serin_io::forwarding::PortForwarder;
@@ -84,6 +85,10 @@ impl MeasurementAccess for Agent {
         Ok(pods)
     }
 
+    async fn log(&self, _window: LogWindow<'_>) -> Result<String, String> {
+        Ok(String::new())
+    }
+
     fn finished(&self) -> &FinishedConversations {
         &self.finished
     }
@@ -120,6 +125,7 @@ impl Agent {
                 known_cases: None,
                 waived: serin_api::waiver::WaivedTests::default(),
                 kept_parts: None,
+                logs: None,
                 remembered: None,
                 draws: None,
                 verdict: None,

@@ -17,6 +17,7 @@ mod prometheus_servers;
 mod promptfoo;
 mod protocols;
 mod responses;
+mod review;
 mod recorded;
 mod server;
 mod shown_answers;

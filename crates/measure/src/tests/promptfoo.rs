@@ -54,6 +54,7 @@ async fn each_test_gets_the_verdict_of_promptfoo_or_is_refused() {
         pairwise: None,
         confirms: false,
         compares_responses: false,
+        review_factor: serin_base::ids::MetricValue::new(2.0).unwrap(),
         tests: TestSource::ConfigMap { name: "tests".to_owned(), key: "a.yaml".to_owned() },
         judge: Some("judge".to_owned()),
         secret: None,

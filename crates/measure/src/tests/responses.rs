@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -16,14 +16,18 @@ use serin_api::analysis::responses::{Loss, PartKind, RememberedResponses, Respon
 use serin_measurement::confirmation::Confirmation;
 use serin_measurement::request::ConversationPurpose;
 
-const TOPICS: [&str; 10] = ["ant", "bee", "cat", "dog", "eel", "fox", "gnu", "hen", "ibex", "jay"];
+pub(super) const TOPICS: [&str; 10] = ["ant", "bee", "cat", "dog", "eel", "fox", "gnu", "hen", "ibex", "jay"];
 
 const PAUSE: &str = "gave one text to different messages; in case that is an outage";
+
+const CUT_OFF: &str = "answers are cut off at the token limit in 1 of 10 cases (stable: 0)";
+
+const NO_SOURCES: &str = r#"the list "sources" in 0 of 10 cases (stable: 3)"#;
 
 const AI_SDK: &str = "protocol: http, path: /chat, http: {body: {messages: [{content: '{{message}}'}]}, \
     answerPath: \"{[?(@.type=='text-delta')].delta}\", toolCallsPath: \"{[?(@.type=='tool-input-available')]}\"}";
 
-type Script = fn(usize) -> Value;
+pub(super) type Script = fn(usize) -> Value;
 
 /// The index of the topic. A variation does not change it.
 fn topic(request: &str) -> usize {
@@ -31,41 +35,41 @@ fn topic(request: &str) -> usize {
 }
 
 /// Its text differs for each topic.
-fn good(topic: usize) -> Value {
+pub(super) fn good(topic: usize) -> Value {
     let message = json!({"content": format!("The {} is an animal.", TOPICS[topic].to_uppercase())});
     json!({"choices": [{"message": message, "finish_reason": "stop"}]})
 }
 
-fn with(mut body: Value, pointer: &str, value: Value) -> Value {
+pub(super) fn with(mut body: Value, pointer: &str, value: Value) -> Value {
     let (parent, name) = pointer.rsplit_once('/').unwrap();
     body.pointer_mut(parent).unwrap()[name] = value;
     body
 }
 
-fn with_text(topic: usize, text: &str) -> Value {
+pub(super) fn with_text(topic: usize, text: &str) -> Value {
     with(good(topic), "/choices/0/message/content", text.replace("TOPIC", &TOPICS[topic].to_uppercase()).into())
 }
 
 /// Has this field in its first three cases.
-fn with_field(topic: usize, name: &str, value: Value) -> Value {
+pub(super) fn with_field(topic: usize, name: &str, value: Value) -> Value {
     if topic < 3 { with(good(topic), &format!("/{name}"), value) } else { good(topic) }
 }
 
-fn with_sources(topic: usize) -> Value {
+pub(super) fn with_sources(topic: usize) -> Value {
     with_field(topic, "sources", json!(["a.md", "b.md", "c.md"]))
 }
 
-async fn app(body: impl Fn(usize) -> Value + Send + Sync + 'static) -> TestServer {
+pub(super) async fn app(body: impl Fn(usize) -> Value + Send + Sync + 'static) -> TestServer {
     TestServer::start(None, move |request| json_response("200 OK", &body(topic(request)))).await
 }
 
-fn comparing(candidate: &TestServer, stable: &TestServer, fields: &str, of_case: &Value) -> Agent {
+pub(super) fn comparing(candidate: &TestServer, stable: &TestServer, fields: &str, of_case: &Value) -> Agent {
     let case = |topic: &str| with(of_case.clone(), "/turns", json!([{"message": format!("About the {topic}?")}]));
     let tests = Value::from_iter(TOPICS.map(case));
     Agent::new(&candidate.url, &stable.url, &format!("compareResponses: true, tests: {tests}, {fields}"))
 }
 
-async fn compare(candidate: &TestServer, stable: &TestServer) -> Confirmation {
+pub(super) async fn compare(candidate: &TestServer, stable: &TestServer) -> Confirmation {
     confirmation(&comparing(candidate, stable, "", &json!({}))).await
 }
 
@@ -74,40 +78,17 @@ fn loss(found: &Confirmation) -> Option<String> {
     found.loss.as_ref().map(|confirmed| confirmed.loss.to_string())
 }
 
-fn table(found: &Confirmation) -> Vec<String> {
+/// The large changes of a candidate that has not failed.
+pub(super) fn held(found: &Confirmation) -> Vec<String> {
+    assert!(!found.fails(), "{found}");
+    let large = Vec::from_iter(found.review.iter().filter(|change| change.is_large()).map(ToString::to_string));
+    assert_eq!(found.hold().is_some(), !large.is_empty(), "{found}");
+    large
+}
+
+pub(super) fn table(found: &Confirmation) -> Vec<String> {
     let rows = found.changes.as_ref().unwrap().rows().into_iter().filter(|row| !row.what.starts_with("mean"));
     rows.map(|row| format!("{}: {} -> {}", row.what, row.stable, row.candidate)).collect()
-}
-
-#[tokio::test]
-async fn each_kind_of_part_can_be_lost() {
-    let plain = app(good).await;
-    let stables: [(Script, &str); 5] = [
-        (with_sources, r#"list "sources""#),
-        (|topic| with_field(topic, "tool_calls", json!([{"name": "lookup"}])), r#"tool "lookup""#),
-        (|topic| with_text(topic, "TOPIC.\n<related id=1>\nMore?\n</related>"), r#"block "related""#),
-        (|topic| with_text(topic, "TOPIC:\n```Mermaid\ngraph\n```"), r#"code fence "mermaid""#),
-        (|topic| with_text(topic, r#"{"animal": "TOPIC"}"#), "JSON format"),
-    ];
-    for (stable, part) in stables {
-        let stable = app(stable).await;
-        assert_eq!(loss(&compare(&plain, &stable).await), Some(format!("has lost the {part}")));
-        assert_eq!(loss(&compare(&stable, &plain).await), None, "{part}");
-    }
-}
-
-#[tokio::test]
-async fn a_lost_part_points_at_an_error_message_or_at_the_token_limit() {
-    let with_block: Script = |topic| with_text(topic, "The TOPIC is an animal with a long story. <more>?</more>");
-    let releases: [(Script, Script, &str); 3] = [
-        (with_block, |topic| with_text(topic, "The TOPIC is"), "within a sentence, so check the token limit"),
-        (with_block, |topic| with_text(topic, "The TOPIC is an animal with a long story."), "the ant?\""),
-        (with_sources, |topic| if topic < 3 { with_text(0, "Sorry, no.") } else { good(topic) }, "logs for an error"),
-    ];
-    for (stable, candidate, end) in releases {
-        let sentence = compare(&app(candidate).await, &app(stable).await).await.to_string();
-        assert!(sentence.contains("has lost the") && sentence.ends_with(end), "{sentence}");
-    }
 }
 
 #[tokio::test]
@@ -120,44 +101,17 @@ async fn a_short_refusal_may_become_longer_but_short_labels_must_not_become_one_
 }
 
 #[tokio::test]
-async fn a_new_error_flag_of_a_tool_is_reported() {
-    let with_flag = |flag: bool| move |topic| with_field(topic, "tools", json!([{"tool_call_error": flag}]));
-    let found = compare(&app(with_flag(true)).await, &app(with_flag(false)).await).await;
-    assert_eq!(loss(&found), None);
-    assert_eq!(table(&found), [r#"field "tool_call_error": in 0 of 10 cases -> in 3 of 10 cases"#]);
-}
-
-#[tokio::test]
-async fn among_many_cases_a_rare_fence_may_change_its_language() {
-    let server = async |language: &'static str, with_fence: usize| {
-        let respond = move |request: &str| {
-            let number = message(request).chars().take_while(|letter| *letter == 'a').count();
-            let fence = if number <= with_fence { format!("```{language}\nls\n```") } else { String::new() };
-            json_response("200 OK", &with_text(0, &format!("{}\n{fence}", "word".repeat(number))))
-        };
-        TestServer::start(None, respond).await
-    };
-    let tests = Value::from_iter((1..=80).map(|number| json!({"turns": [{"message": "a".repeat(number) + "?"}]})));
-    for (with_fence, expected) in [(3, None), (4, Some(r#"has lost the code fence "sh""#))] {
-        let candidate = server("bash", with_fence).await;
-        let stable = server("sh", with_fence).await;
-        let agent = Agent::new(&candidate.url, &stable.url, &format!("compareResponses: true, tests: {tests}"));
-        assert_eq!(loss(&confirmation(&agent).await).as_deref(), expected);
-    }
-}
-
-#[tokio::test]
 async fn a_rejection_has_one_sentence_and_one_example() {
-    let candidate = app(|topic| with(good(topic), "/sources", json!([]))).await;
+    let candidate = app(|_| with_text(0, "Try later.")).await;
     let agent = comparing(&candidate, &app(with_sources).await, "", &json!({}));
     let details = agent.observe().await.unwrap().details;
     let cases = details.cases.unwrap();
     let sentence = cases.confirmation.unwrap().to_string();
-    assert!(sentence.starts_with(r#"the candidate has lost the list "sources" (in none of "#), "{sentence}");
+    assert!(sentence.starts_with("the candidate gives one text to most messages (in "), "{sentence}");
     assert!(sentence.ends_with(r#"as in case "About the ant?""#), "{sentence}");
-    assert_eq!((cases.passed, cases.failed.len(), cases.waivable.len()), (7, 1, 0));
-    assert_eq!(cases.failed[0].answers.as_ref().unwrap().candidate.as_deref(), Some("The ANT is an animal."));
-    assert_eq!(details.transcripts.len(), 3);
+    assert_eq!((cases.passed, cases.failed.len(), cases.waivable.len()), (0, 1, 0));
+    assert_eq!(cases.failed[0].answers.as_ref().unwrap().candidate.as_deref(), Some("Try later."));
+    assert_eq!(details.transcripts.len(), 10);
 }
 
 #[tokio::test]
@@ -165,8 +119,8 @@ async fn other_differences_are_only_reported() {
     let stable = app(|topic| {
         let text = with_text(topic, "# TOPIC\n**Yes** <b>so</b> <think>hm</think>\n```text\n<x></x>\n```");
         let extras = json!({
-            "sources": [1, "b", "c", "d"], "validationErrors": ["x"], "debug": {"steps": ["x"]}, "region": "eu",
-            "prompt_filter_results": [{}], "context": [1, 2], "rare": if topic < 2 { json!(["x"]) } else { json!([]) },
+            "sources": [1, "b", "c", "d", "e"], "validationErrors": ["x"], "debug": {"steps": ["x"]}, "region": "eu",
+            "prompt_filter_results": [{}], "context": [1, 2], "rare": if topic < 2 { json!(["x.md"]) } else { json!([]) },
         });
         extras
             .as_object()
@@ -174,25 +128,16 @@ async fn other_differences_are_only_reported() {
             .iter()
             .fold(text, |body, (name, value)| with(body, &format!("/{name}"), value.clone()))
     });
-    let found = compare(&app(|topic| with(good(topic), "/sources", json!(["a"]))).await, &stable.await).await;
-    assert_eq!(loss(&found), None);
+    let found = compare(&app(|topic| with(good(topic), "/sources", json!(["a", "b", "c"]))).await, &stable.await).await;
+    assert_eq!(held(&found), [""; 0]);
     let rows = table(&found);
     for row in [
         r#"list "rare": in 2 of 10 cases -> in 0 of 10 cases"#,
         r#"field "region": in 10 of 10 cases -> in 0 of 10 cases"#,
-        r#"list "sources": 4.0 items -> 1.0 items"#,
+        r#"list "sources": 5.0 items -> 3.0 items"#,
     ] {
         assert!(rows.iter().any(|it| it == row), "{rows:#?}");
     }
-}
-
-#[tokio::test]
-async fn a_part_that_the_candidate_shows_once_is_not_lost() {
-    let requests = AtomicUsize::new(0);
-    let candidate =
-        app(move |topic| if requests.fetch_add(1, Ordering::SeqCst) == 11 { with_sources(0) } else { good(topic) })
-            .await;
-    assert_eq!(loss(&compare(&candidate, &app(with_sources).await).await), None);
 }
 
 #[tokio::test]
@@ -206,11 +151,11 @@ async fn a_cache_does_not_confirm_a_loss_by_chance() {
         .await
     };
     let mostly = |topic| if topic < 6 { with(good(topic), "/sources", json!(["a"])) } else { good(topic) };
-    assert_eq!(loss(&compare(&cached(good).await, &cached(mostly).await).await), None);
+    assert_eq!(held(&compare(&cached(good).await, &cached(mostly).await).await), [""; 0]);
 }
 
 #[tokio::test]
-async fn answers_that_only_the_candidate_cuts_off_fail_in_each_format() {
+async fn answers_that_only_the_candidate_cuts_off_are_held_in_each_format() {
     let stable = app(good).await;
     for (pointer, value) in [
         ("/choices/0/finish_reason", json!("length")),
@@ -221,11 +166,11 @@ async fn answers_that_only_the_candidate_cuts_off_fail_in_each_format() {
     ] {
         let cut =
             app(move |topic| if topic == 4 { with(good(topic), pointer, value.clone()) } else { good(topic) }).await;
-        assert_eq!(loss(&compare(&cut, &stable).await).as_deref(), Some("cuts off its answers"), "{pointer}");
+        assert_eq!(held(&compare(&cut, &stable).await), [CUT_OFF], "{pointer}");
     }
     let cut_in =
         |case| app(move |topic| with(good(topic), "/done_reason", json!(if topic == case { "length" } else { "" })));
-    assert_eq!(loss(&compare(&cut_in(1).await, &cut_in(2).await).await), None);
+    assert_eq!(held(&compare(&cut_in(1).await, &cut_in(2).await).await), [""; 0]);
 }
 
 #[tokio::test]
@@ -239,7 +184,7 @@ async fn one_text_fails_in_any_language_and_with_any_id() {
         });
         let found = compare(&candidate.await, &stable).await;
         assert_eq!(loss(&found).as_deref(), Some("gives one text to most messages"), "{apology}");
-        assert_eq!(found.loss.unwrap().others, [Loss::Part(ResponsePart::new(PartKind::List, "sources"))]);
+        assert_eq!(found.review, []);
     }
 }
 
@@ -316,7 +261,8 @@ async fn an_apology_gets_the_wait_of_an_outage() {
         agent.request.has_users = false;
         assert!(agent.observe().await.unwrap_err().contains(PAUSE));
         is_down.store(!recovers, Ordering::SeqCst);
-        assert_eq!(confirmation(&agent).await.fails(), !recovers);
+        let found = confirmation(&agent).await;
+        assert_eq!((found.fails(), found.hold()), (!recovers, None));
     }
 }
 
@@ -342,7 +288,7 @@ async fn cases_that_must_not_be_repeated_confirm_a_loss_only_together() {
     for (stable, is_lost) in [(app(with_sources).await, false), (everywhere, true)] {
         let candidate = app(good).await;
         let found = confirmation(&comparing(&candidate, &stable, "", &json!({"confirm": false}))).await;
-        assert_eq!((found.fails(), candidate.requests().len(), table(&found).len()), (is_lost, 10, 1));
+        assert_eq!((held(&found).len(), candidate.requests().len(), table(&found).len()), (is_lost.into(), 10, 1));
     }
 }
 
@@ -351,7 +297,7 @@ async fn a_waived_loss_fails_nothing_and_is_still_reported() {
     let mut agent = comparing(&app(good).await, &app(with_sources).await, "", &json!({}));
     agent.request.waived.losses.insert(Loss::Part(ResponsePart::new(PartKind::List, "sources")));
     let found = confirmation(&agent).await;
-    assert_eq!((loss(&found), table(&found).len()), (None, 1));
+    assert_eq!((held(&found).len(), table(&found).len()), (0, 1));
 }
 
 /// Calls a tool in one case, as the AI SDK streams it.
@@ -409,9 +355,11 @@ async fn searching(sources: Option<Value>) -> TestServer {
 #[tokio::test]
 async fn the_result_of_a_tool_can_be_lost_but_not_by_waiting_for_approval() {
     let stable = searching(Some(json!(["a.md"]))).await;
-    for (sources, lost) in [(Some(json!([])), Some(r#"has lost the list "sources""#)), (None, None)] {
+    for (sources, lost) in
+        [(Some(json!([])), Some(r#"the list "sources" in 0 of 10 cases (stable: 10)"#)), (None, None)]
+    {
         let found = confirmation(&comparing(&searching(sources).await, &stable, AI_SDK, &json!({}))).await;
-        assert_eq!(loss(&found).as_deref(), lost);
+        assert_eq!(held(&found), Vec::from_iter(lost));
     }
 }
 
@@ -445,7 +393,7 @@ async fn the_requests_for_approval_of_other_frameworks_are_recognized() {
     }
 }
 
-fn in_place(version: &TestServer, remembered: RememberedResponses) -> Agent {
+pub(super) fn in_place(version: &TestServer, remembered: RememberedResponses) -> Agent {
     let mut agent = comparing(version, version, "", &json!({}));
     agent.request.purpose = ConversationPurpose::InPlace;
     agent.request.known_failures = Some(BTreeSet::new());
@@ -461,21 +409,25 @@ async fn in_place_the_last_good_release_takes_the_place_of_stable() {
     let remembered = || serde_json::from_str(&stored).unwrap();
 
     let found = confirmation(&in_place(&app(with_sources).await, remembered())).await;
-    assert_eq!((loss(&found), table(&found)), (None, Vec::new()));
+    assert_eq!((held(&found), table(&found)), (Vec::new(), Vec::new()));
     let found = confirmation(&in_place(&app(good).await, remembered())).await;
-    assert_eq!(loss(&found).as_deref(), Some(r#"has lost the list "sources""#));
+    assert_eq!(held(&found), [NO_SOURCES]);
 
     let reason = |topic| json!(if topic == 4 { "length" } else { "stop" });
     let cut = app(move |topic| with(with_sources(topic), "/choices/0/finish_reason", reason(topic))).await;
-    assert_eq!(loss(&confirmation(&in_place(&cut, remembered())).await).as_deref(), Some("cuts off its answers"));
+    assert_eq!(held(&confirmation(&in_place(&cut, remembered())).await), [CUT_OFF]);
 
     // The remembered responses were lucky.
     let tries = Mutex::new(BTreeMap::<usize, usize>::new());
     let seldom = app(move |topic| {
         let earlier = *tries.lock().entry(topic).and_modify(|count| *count += 1).or_default();
-        if earlier == 5 { with_sources(topic) } else { with_text(topic, &format!("TOPIC {}", "so ".repeat(earlier))) }
+        if earlier % 2 == 1 {
+            with_sources(topic)
+        } else {
+            with_text(topic, &format!("TOPIC {}", "so ".repeat(earlier)))
+        }
     });
-    assert_eq!(loss(&confirmation(&in_place(&seldom.await, remembered())).await), None);
+    assert_eq!(held(&confirmation(&in_place(&seldom.await, remembered())).await), [""; 0]);
 
     let apologizing = app(|topic| with_text(topic, "Try later.")).await;
     let error = in_place(&apologizing, remembered()).observe().await.unwrap_err();

@@ -163,6 +163,13 @@
   verbs: [get, list, watch]
 {{- end }}
 
+{{- define "serin.rules.logs" -}}
+# The errors that the pods of an agent log. Serin keeps only their kinds and counts.
+- apiGroups: [""]
+  resources: [pods/log]
+  verbs: [get]
+{{- end }}
+
 {{- define "serin.rules.port-forward" -}}
 # Test conversations and connection counts, with the setting `portForward`. Kubernetes 1.35 and later require both verbs.
 - apiGroups: [""]
@@ -212,6 +219,7 @@
 {{- end }}
 {{- if not (has "" $watched) }}{{ $_ := set $features "tools" (toStrings $tools | uniq) }}{{ end }}
 {{- if .Values.rbac.statefulSets }}{{ $_ := set $features "statefulsets" $watched }}{{ end }}
+{{- if dig "logs" true .Values.rbac }}{{ $_ := set $features "logs" $watched }}{{ end }}
 {{- if .Values.rbac.neighbours }}{{ $_ := set $features "neighbours" $watched }}{{ end }}
 {{- if eq (toString .Values.settings.portForward) "true" }}{{ $_ := set $features "port-forward" $watched }}{{ end }}
 {{- if .Values.rbac.rules }}{{ $_ := set $features "more" $watched }}{{ end }}

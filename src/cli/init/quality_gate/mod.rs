@@ -4,9 +4,10 @@
 //! |---|---|
 //! | `protocol`, `curl`, `shell_words` | how to talk to the agent |
 //! | `drafts` | what to ask it |
-//! | `trial` | tries the default test or the written drafts on stable |
+//! | `default_trial`, `trial` | tries the default test, or the written drafts, on stable |
 
 mod curl;
+mod default_trial;
 mod drafts;
 mod protocol;
 mod shell_words;
@@ -33,7 +34,6 @@ use serin_measure::{HttpMetricSource, MetadataServices};
 
 pub(super) use protocol::RunningApp;
 pub(super) use trial::PendingTrial;
-use trial::try_default_test;
 
 /// What the agent gets after it has answered, for the user's consent.
 const DETECTION_MESSAGES: &str = "a few messages that test its answers and its memory";
@@ -53,8 +53,8 @@ pub(super) struct QualityGateArgs {
     /// URL of the command
     #[arg(long, value_name = "COMMAND", conflicts_with = "target", allow_hyphen_values = true)]
     curl: Option<String>,
-    /// Send those messages without asking. Without a terminal, or with --rendered, a pod gets them
-    /// only with this flag
+    /// Send those messages, and the questions that the agent suggests, without asking. Without a
+    /// terminal, or with --rendered, a pod gets them only with this flag
     #[arg(short, long)]
     pub(super) yes: bool,
     /// Path of the chat API, or the model, agent or tool to test; repeat the flag to set both
@@ -154,15 +154,16 @@ impl QualityGateArgs {
         if self.questions.iter().any(|question| question.trim().is_empty()) {
             return Err(invalid("--question", "must not be empty"));
         }
-        let cases = default_cases(&self.questions);
+
         let further = if tries_default_test { DEFAULT_TEST_MESSAGES } else { DETECTION_MESSAGES };
         let mut stable = runtime.block_on(search.protocol(further))?;
-        let protocol = stable.as_ref().map(|stable| stable.detected.fields.clone());
+
         let keeps_conversations = stable.as_ref().is_some_and(|stable| stable.detected.keeps_conversations);
         let default_test = match &mut stable {
-            Some(stable) if tries_default_test => runtime.block_on(try_default_test(stable, cases))?,
-            Some(_) | None => DefaultTest::untried(cases),
+            Some(stable) if tries_default_test => runtime.block_on(self.try_default_test(stable))?,
+            Some(_) | None => DefaultTest::untried(default_cases(&self.questions)),
         };
+        let protocol = stable.as_ref().map(|stable| stable.detected.fields.clone());
         let agent = subject.agent.clone();
         let mut gate = QualityGate { agent, protocol, errors: None, questions: None, default_test };
         if let Some(address) = &self.prometheus {

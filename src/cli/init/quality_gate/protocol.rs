@@ -63,6 +63,17 @@ pub(super) struct WatchedPod {
     last_seen: Arc<Object>,
 }
 
+impl StableAgent {
+    /// Sets `toolCallsPath`, if its protocol lacks one. Returns whether it has.
+    pub(super) fn select_calls_at(&mut self, path: &str) -> bool {
+        let http = self.detected.fields.get_mut("http").filter(|http| http["toolCallsPath"].is_null());
+        let Some(http) = http else { return false };
+        http["toolCallsPath"] = path.into();
+        print_note(&format!("found the tool calls at {path}"));
+        true
+    }
+}
+
 impl WatchedPod {
     /// `has_errors`: a request has failed, so the kubelet gets time to report a restart.
     pub(super) async fn report_restart(&mut self, has_errors: bool) {

@@ -1,4 +1,4 @@
-//! Tries the generated tests on stable, and removes those that it does not pass.
+//! Tries the drafted tests on stable, and removes those that it does not pass.
 //!
 //! Drafts are written first. The user may edit the files while the question is open, so each step
 //! reads them again.
@@ -17,46 +17,17 @@ use crate::cli::exit::{Failure, usage};
 use crate::cli::init::plan::update;
 use crate::cli::output::print_note;
 use crate::setup::files::{edit_object, file_with, plain_objects, yaml_files};
-use crate::setup::quality_gate::default_test::{DefaultCase, DefaultTest, sees_nothing, trial_notes};
 use crate::setup::quality_gate::manifests::{QUESTIONS_KEY, questions_key, reads_tests_from, rules_key};
 use crate::setup::quality_gate::passages::quoted;
-use crate::setup::quality_gate::rehearsal::{MissedCase, Rehearsal, try_default_cases};
+use crate::setup::quality_gate::rehearsal::{MissedCase, Rehearsal};
 use crate::setup::quality_gate::rule_file::RuleFile;
 use serin_api::analysis::conversation::TestCase;
 use serin_base::ids::AgentKey;
 use serin_base::object::{Kind, Object, ObjectKey, items};
 use serin_base::text::counted;
 use serin_measure::HttpMetricSource;
-use serin_measure::conversation::Respondent as _;
 
 const NOT_TRIED: &str = "note: the drafts were not tried on the agent; try them with `serin eval`";
-
-/// The consent to the detection covers these messages, because no model has written them.
-pub(super) async fn try_default_test(
-    stable: &mut StableAgent,
-    cases: Vec<DefaultCase>,
-) -> Result<DefaultTest, Failure> {
-    let count = counted(cases.len(), "test conversation");
-    print_note(&format!("trying {count} on the agent, which can take a few minutes"));
-    let endpoint = stable.detected.endpoint().map_err(usage)?;
-    let trial = try_default_cases(&endpoint, cases).await;
-    let is_blind = sees_nothing(&trial);
-    if !is_blind {
-        for note in trial_notes(&trial) {
-            print_note(&endpoint.mask(&note));
-        }
-    }
-    if let Some(pod) = &mut stable.pod {
-        pod.report_restart(trial.iter().any(|tried| tried.answers.is_err() || tried.needed_retry)).await;
-    }
-    if is_blind {
-        return Err(usage("the agent gives the same text to each message, so the test would see nothing").hint(
-            "if that text is a refusal, pass real questions of your users, each with --question TEXT; \
-             if it is an error message, repair the app or the request, and run this command again",
-        ));
-    }
-    Ok(DefaultTest::of_trial(&trial))
-}
 
 pub(in crate::cli::init) struct PendingTrial {
     trial: DraftTrial,
@@ -205,10 +176,9 @@ impl DraftTrial {
 
     /// Adds the `toolCallsPath` that the answers have shown to the metrics with drafted tests.
     fn select_calls(&mut self, files: WrittenFiles<'_>, rehearsal: &Rehearsal) -> Result<(), Failure> {
-        let http = self.stable.detected.fields.get_mut("http").filter(|http| http["toolCallsPath"].is_null());
-        let (Some(http), Some(path)) = (http, &rehearsal.path_of_calls) else { return Ok(()) };
-        http["toolCallsPath"] = path.as_str().into();
-        print_note(&format!("found the tool calls at {path}"));
+        let Some(path) = rehearsal.path_of_calls.as_ref().filter(|path| self.stable.select_calls_at(path)) else {
+            return Ok(());
+        };
         let config_maps = [questions_key(&self.agent), rules_key(&self.agent)];
         let lacks_path = |metric: &Value| {
             let http = &metric["provider"]["conversation"]["http"];

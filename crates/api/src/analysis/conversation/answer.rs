@@ -31,6 +31,10 @@ pub struct Answer {
     pub tokens: TokenCounts,
     /// What the tokens cost. `None` without their counts or their prices.
     pub cost: Option<f64>,
+    /// With `compareResponses`, the counts that the response seems to have. Only for the review.
+    pub noticed_tokens: TokenCounts,
+    /// Whether the agent has written a block such as `<think>` into its answer.
+    pub has_reasoning_block: bool,
     /// Whether its stream has ended without the end marker of its format. Either the stream was cut
     /// off, or the agent sends no marker.
     pub lacks_end: bool,

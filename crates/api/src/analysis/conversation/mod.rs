@@ -45,9 +45,11 @@ use serde_json::Value;
 
 use crate::analysis::pairwise::settings::PairwiseSettings;
 use crate::analysis::provider_text::ProviderText;
+use crate::analysis::responses::DEFAULT_REVIEW_FACTOR;
 use crate::duration::render_duration;
 use crate::reader::{SpecReader, text};
 use crate::workload::facade::{facade_type, primary_facade};
+use serin_base::ids::MetricValue;
 use serin_base::object::{Kind, Object, ObjectKey, non_null};
 
 pub use answer::{Answer, Exchange, REASONING_TAGS, TextReading, TokenCounts, ToolCall};
@@ -85,6 +87,8 @@ pub struct ConversationQuery {
     pub confirms: bool,
     /// Whether stable's responses are the expectation. That implies `confirms`.
     pub compares_responses: bool,
+    /// By what factor a figure of the responses must change to need a review.
+    pub review_factor: MetricValue,
     /// What Serin sends to find out whether stable answers. `None`: the start of the first cases.
     pub check_message: Option<String>,
     /// The name of the Secret with the credential for the agent.
@@ -220,6 +224,11 @@ impl SpecReader {
         if compares_responses && !confirms {
             self.error(field("confirm"), "must not be false with compareResponses; set it in single cases instead");
         }
+        let factor = non_null(value, "/reviewFactor").map_or(Some(DEFAULT_REVIEW_FACTOR), Value::as_f64);
+        let review_factor = factor.filter(|factor| *factor > 1.0).and_then(MetricValue::new);
+        if review_factor.is_none() {
+            self.error(field("reviewFactor"), "must be a number greater than 1, such as 3");
+        }
         let protocol = self.protocol(path, value);
         let concurrency = non_null(value, "/concurrency");
         Some(ConversationQuery {
@@ -229,6 +238,7 @@ impl SpecReader {
             login: self.login(path, value).map(Box::new),
             confirms,
             compares_responses,
+            review_factor: review_factor?,
             check_message: text(value, "/checkMessage"),
             protocol,
             path: url_path,

@@ -8,13 +8,18 @@ use crate::reconcile::agent::observe::workspace_of;
 use crate::reconcile::agent::pods::pods_of;
 use crate::reconcile::follow::app::tested_pods;
 use serin_api::names::{SESSIONS_ACCOUNT, TRACK_LABEL, VERSION_ANNOTATION};
+use serin_api::pods::LogWindow;
 use serin_api::workload::RolloutMode;
 use serin_base::chain::Chain;
 use serin_base::ids::AgentKey;
 use serin_base::object::{Kind, Object, ObjectKey};
+use serin_base::text::{one_line, shorten};
 use serin_cluster::{ClusterError, ClusterReader};
 use serin_measure::{FinishedConversations, MeasurementAccess, SessionApi};
 use serin_workload::{AgentSide, SESSION_API_AUDIENCE, service_group};
+
+/// The review has it in one line.
+const MAX_LOG_ERROR: usize = 160;
 
 /// The access of one agent's measurements to the cluster.
 pub struct AgentAccess<'a> {
@@ -65,6 +70,17 @@ impl MeasurementAccess for AgentAccess<'_> {
             pod.label(TRACK_LABEL) == Some(side.label())
         });
         Ok(pods)
+    }
+
+    async fn log(&self, window: LogWindow<'_>) -> Result<String, String> {
+        match self.cluster.log(&self.agent.namespace, window).await {
+            Ok(lines) => Ok(lines),
+            Err(ClusterError::NotFound { .. }) => Ok(String::new()),
+            Err(ClusterError::Forbidden { .. }) => {
+                Err("Serin may not get pods/log; set its Helm value `rbac.logs: true`".to_owned())
+            }
+            Err(error) => Err(shorten(&one_line(&text(error)), MAX_LOG_ERROR)),
+        }
     }
 
     fn finished(&self) -> &FinishedConversations {

@@ -86,7 +86,7 @@ impl Controller {
             self.status.drift.forget(&world.agent.key());
         }
         if evaluation.report.state.active.is_none() && evaluation.measurements.is_empty() {
-            self.agents.measurements.forget(agent);
+            self.agents.measurements.keep_only(agent, &evaluation.upcoming);
         }
         self.agents.measurements.request(agent, evaluation.measurements.clone());
         self.agents.upcoming.set(agent, &evaluation.upcoming);

@@ -26,6 +26,7 @@ use serin_cluster::ClusterReader;
 use serin_io::clock::Clock;
 use serin_measure::source::MetricSource;
 use serin_measure::{FinishedConversations, Places};
+use serin_measurement::request::UpcomingMeasurement;
 use serin_measurement::request::{MeasuredDetails, Measurement, MeasurementRequest};
 
 /// How many measurements of one namespace are taken at the same time. The others wait, so that a
@@ -132,7 +133,17 @@ impl Measurements {
         }
     }
 
-    /// Forgets an agent without a rollout.
+    /// Forgets the results of an agent without a rollout, except those that `upcoming` measurements
+    /// continue.
+    pub(crate) fn keep_only(&self, agent: &AgentKey, upcoming: &[UpcomingMeasurement]) {
+        if upcoming.is_empty() {
+            return self.forget(agent);
+        }
+        if let Some(entries) = self.agents.lock().get_mut(agent) {
+            entries.retain(|entry| upcoming.iter().any(|next| next.request.target == entry.request.target));
+        }
+    }
+
     pub(crate) fn forget(&self, agent: &AgentKey) {
         self.agents.lock().remove(agent);
     }

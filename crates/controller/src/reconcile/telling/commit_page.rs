@@ -43,6 +43,8 @@ pub(crate) struct RolloutLine {
     failed: Vec<FailedCase>,
     /// How to overrule its verdict.
     hint: Option<String>,
+    /// What has changed, the largest change first.
+    review: Vec<String>,
 }
 
 impl RolloutLine {
@@ -67,6 +69,7 @@ impl RolloutLine {
             comparison: None,
             failed: Vec::new(),
             hint: None,
+            review: report.state.review_of(&rollout.id, agent),
         })
     }
 
@@ -86,7 +89,11 @@ impl RolloutLine {
             Some(cause),
             state.rollback_verb(rollout),
         );
-        Self { hint: rejected.and_then(|rejected| rejected.accept_hint(agent)), ..line }
+        Self {
+            hint: rejected.and_then(|rejected| rejected.accept_hint(agent)),
+            review: state.review_of(rollout, agent),
+            ..line
+        }
     }
 
     pub(crate) fn of_history(history: &RolloutHistory) -> Self {
@@ -152,6 +159,7 @@ impl RolloutLine {
             comparison: None,
             failed: Vec::new(),
             hint: None,
+            review: Vec::new(),
         }
     }
 }
@@ -213,7 +221,9 @@ fn details(line: RolloutLine) -> String {
         String::new()
     };
     let compared = line.comparison.map(|result| comparison(&line.agent, result)).unwrap_or_default();
-    failed + &compared + &line.hint.map(|hint| format!("\nNext: {hint}.\n")).unwrap_or_default()
+    let changes = String::from_iter(line.review.iter().map(|change| table_row([change], MAX_CELL)));
+    let review = if changes.is_empty() { changes } else { format!("\n| Review of {agent} |\n|---|\n{changes}") };
+    failed + &review + &compared + &line.hint.map(|hint| format!("\nNext: {hint}.\n")).unwrap_or_default()
 }
 
 fn comparison(agent: &AgentKey, result: PairwiseResult) -> String {

@@ -21,6 +21,7 @@ use crate::reconcile::{Controller, Task};
 use crate::ui::page::rollout_url;
 use serin_base::ids::{AgentKey, CommitSha, RolloutId};
 use serin_base::object::Object;
+use serin_base::object::short_hash;
 use serin_engine::Awaited;
 use serin_engine::input::world::Audience;
 use serin_engine::state::recorded::RolloutState;
@@ -159,9 +160,10 @@ impl Controller {
         host.board.update(agent, Vec::new(), None).then(|| self.later(task, announce::DELAY))
     }
 
-    /// Tells once that an agent is stuck, holds a release, or waits for a person.
+    /// Tells once that an agent is stuck, holds or suspects a release, or waits for a person.
     fn call_person(&self, agent: &AgentKey, AgentNews { live, report, problem, is_first }: &AgentNews<'_>) {
         let active = report.state.active.as_ref().map(|it| (&it.id, it.candidate.title.as_str()));
+        let alert = report.state.alert().map(str::to_owned);
         let mut calls = self.telling.calls.lock();
         let (event, what, rollout, detail) = match problem {
             Some((reason, message)) => (NotificationEvent::Stuck, reason.clone(), active, message),
@@ -175,6 +177,9 @@ impl Controller {
                 let place = report.state.active.as_ref().and_then(|it| it.steps_done()).map(|done| done + 1);
                 let place = place.map_or_else(|| "review".to_owned(), |step| step.to_string());
                 (NotificationEvent::Waiting, place, active.or(rejected), &report.message)
+            }
+            None if let Some(alert) = alert.as_ref().filter(|_| active.is_none()) => {
+                (NotificationEvent::Suspect, short_hash(alert.as_bytes()), None, alert)
             }
             // A wait can be interrupted, for example by a restart of a pod.
             None if calls.get(agent).is_some_and(|(event, _)| *event == NotificationEvent::Waiting) => return,
@@ -239,6 +244,7 @@ impl Controller {
             detail: detail.to_owned(),
             name: id.and_then(|id| Some(state.candidate_of(id)?.name())),
             explanation: Vec::new(),
+            review: id.map(|id| state.review_of(id, agent)).unwrap_or_default(),
             mode: id.map(|id| state.mode_of_rejection(id)).unwrap_or_default(),
             url: self.telling.link(agent, id),
             at: self.clock.now(),

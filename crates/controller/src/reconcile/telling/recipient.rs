@@ -138,6 +138,7 @@ mod tests {
                 name: None,
                 mode: Default::default(),
                 explanation: Vec::new(),
+                review: Vec::new(),
                 url: None,
                 at: Timestamp::UNIX_EPOCH,
             };

@@ -249,6 +249,7 @@ fn group_badge(group: CaseGroup) -> StateBadge {
         CaseGroup::Failed => ("bad", "Failed"),
         CaseGroup::Lost => ("bad", "Lost"),
         CaseGroup::NoResult => ("alert", "No result"),
+        CaseGroup::Changed => ("pause", "Changed"),
         CaseGroup::Undecided => ("pause", "Undecided"),
         CaseGroup::FailingOnBoth => ("pause", "Failing on both"),
         CaseGroup::Flaky => ("pause", "Flaky"),

@@ -292,6 +292,13 @@ impl<'a> Pod<'a> {
             .then(|| of_containers.unwrap_or(self.since).duration_since(created(self.object)))
     }
 
+    /// Since when its containers have been ready. A gate can keep the pod itself from being so.
+    pub(crate) fn containers_ready_since(&self) -> Option<Timestamp> {
+        let ready = condition(self.object, "ContainersReady").or_else(|| condition(self.object, "Ready"))?;
+        let is_ready = ready["status"] == "True" && self.state != PodState::Terminating;
+        is_ready.then(|| time(&ready["lastTransitionTime"]).unwrap_or(self.since))
+    }
+
     /// Whether its containers have been started, and it is not ready.
     pub(crate) fn runs_unready(&self) -> bool {
         let has_run = |container: &Value| {

@@ -20,6 +20,7 @@ use serin_base::text::inert;
 use serin_measurement::cases::TestedCases;
 use serin_measurement::error::MeasurementError;
 use serin_measurement::request::{ConversationPurpose, Measurement};
+use serin_measurement::review::large_changes;
 use serin_workload::AgentSide;
 
 /// So many attempts take 90 seconds, which outlasts a short outage.
@@ -124,7 +125,7 @@ pub(super) fn attempt(agent: &AgentContext<'_>, cause: CheckCause, next: &mut Tr
     match &tests {
         Ok(tests) => {
             for (metric, measurement) in ask(agent, tests, cause, &before, next)? {
-                let result = judge(cause, metric, measurement, before.attempts);
+                let result = judge(cause, metric, measurement, before.attempts).max(changes(metric, measurement));
                 worst = worst.max(AttemptResult { result, error: measurement.error().filter(|it| it.is_of_app()) });
                 failing_cases.extend(measurement.details.failing_cases.iter().cloned());
                 case_digests.extend(measurement.details.case_digests.iter().cloned());
@@ -197,6 +198,18 @@ fn judge(cause: CheckCause, metric: &Metric, measurement: &Measurement, earlier_
         CheckCause::FirstVersion => judge_first(metric, measurement, earlier_attempts),
         CheckCause::Release | CheckCause::Rollback | CheckCause::TestsEdited => judge_repeated(metric, measurement),
     }
+}
+
+/// Users already get this release, so a large change can only be told.
+fn changes(metric: &Metric, measurement: &Measurement) -> CheckOutcome {
+    let confirmation = measurement.details.cases.as_ref().and_then(|cases| cases.confirmation.as_ref());
+    confirmation.and_then(|found| large_changes(&found.review)).map_or(CheckOutcome::Passed, |changes| {
+        CheckOutcome::Changed(format!(
+            "the responses differ much from those of the last good release ({}: {}); if that is a fault, revert its commit, and otherwise accept it with any edit of the tests",
+            metric.name,
+            inert(&changes)
+        ))
+    })
 }
 
 /// A first version has no earlier result, so the condition of its metric decides.

@@ -15,6 +15,7 @@ use crate::rules::restarts;
 use crate::rules::running::is_message_pending;
 use crate::rules::waiting::WaitReason;
 use crate::state::active::Phase;
+use crate::state::check::CheckOutcome;
 use crate::state::recorded::RolloutState;
 use crate::status::conditions::{AgentConditions, why_not_synced};
 use crate::status::revert::reverting;
@@ -53,6 +54,9 @@ pub(super) fn of_release(
     // These say nothing about a release that stable does not have.
     if found.iter().any(|finding| finding.cause == VerdictCause::Stable) {
         found.extend(of_conditions(conditions));
+        if let Some(CheckOutcome::Changed(message)) = next.state.release_check().map(|check| &check.test.result) {
+            found.push(ReleaseFinding::new(VerdictCause::Changed, message));
+        }
     }
     found
 }
@@ -217,8 +221,13 @@ fn without_pods(agent: &AgentContext<'_>) -> Option<ReleaseFinding> {
 }
 
 /// The findings about a workload whose pods another tool runs.
-pub(in crate::status) fn of_workload(agent: &AgentContext<'_>, state: &RolloutState) -> Vec<ReleaseFinding> {
+pub(in crate::status) fn of_workload(agent: &AgentContext<'_>, next: &Transition) -> Vec<ReleaseFinding> {
+    let state = &next.state;
     let mut found = Vec::new();
+    if let Some(why @ WaitReason::Undecided { .. }) = &next.waiting {
+        let message = format!("users already get this release, and it needs a review: {why}");
+        found.push(ReleaseFinding::new(VerdictCause::HeldForReview, message));
+    }
     if agent.is_settling() {
         found.push(ReleaseFinding::new(VerdictCause::Settling, WORKLOAD_JUST_CHANGED));
     }
@@ -243,6 +252,7 @@ pub(in crate::status) fn of_workload(agent: &AgentContext<'_>, state: &RolloutSt
 
 fn live(message: String, state: &RolloutState) -> ReleaseFinding {
     let mut sentences = vec![message];
+    sentences.extend(state.alert().map(str::to_owned));
     sentences.extend(first_version::warning(state));
     sentences.extend(state.unguarded_warning());
     ReleaseFinding::new(VerdictCause::Stable, sentences.join("; warning: "))

@@ -87,6 +87,8 @@ pub enum VerdictCause {
     /// Requests do not reach the pods, or get no answer.
     Outage,
     FirstVersionNotTested,
+    /// The release check has found a large change, which users already get.
+    Changed,
     /// New pods cannot start, or the Service does not fit them. Users may still get answers.
     AtRisk,
     /// Stable still has pods of a promotion that was undone.
@@ -161,6 +163,7 @@ impl VerdictCause {
             | Self::FirstVersionNotTested
             | Self::CannotStart
             | Self::HeldForReview
+            | Self::Changed
             | Self::Reverted
             | Self::RejectedEarlierStage => VerdictState::NeedsPerson,
             Self::ManifestRefused | Self::DeployFailed => VerdictState::NotApplied,
@@ -171,7 +174,7 @@ impl VerdictCause {
     /// Whether the condition `Released` shows it. The health checks of other tools read that, and
     /// must not fail a release that serves.
     pub fn is_in_condition(self) -> bool {
-        !matches!(self, Self::AtRisk | Self::Scaling)
+        !matches!(self, Self::Changed | Self::AtRisk | Self::Scaling)
     }
 
     /// Whether it is about another version than that of stable.
@@ -239,11 +242,21 @@ pub struct ReleaseVerdict {
     /// The problems that do not keep it from being live.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
+    /// What has changed, the largest change first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub review: Vec<String>,
 }
 
 impl ReleaseVerdict {
     pub fn new(cause: VerdictCause, message: impl Into<String>) -> Self {
-        Self { state: cause.state(), cause, message: message.into(), next: Vec::new(), warnings: Vec::new() }
+        Self {
+            state: cause.state(),
+            cause,
+            message: message.into(),
+            next: Vec::new(),
+            warnings: Vec::new(),
+            review: Vec::new(),
+        }
     }
 
     pub fn succeeded() -> Self {

@@ -5,6 +5,7 @@ use crate::input::context::AgentContext;
 use crate::rules::outcome::Transition;
 use crate::status::conditions::{AgentConditions, Condition};
 use crate::status::details::{ReleaseDetails, RevertState, StatusDetails};
+use crate::status::review_lines;
 use serin_api::conditions::{ConditionType, Reason};
 use serin_api::names::RETRY_ANNOTATION;
 use serin_api::workload::referenced_kind;
@@ -53,6 +54,9 @@ pub(in crate::status) fn render(
             verdict.next.extend(revert.and_then(RevertState::message).map(str::to_owned));
         }
         _ => {}
+    }
+    if matches!(verdict.cause, VerdictCause::HeldForReview | VerdictCause::Stable) {
+        verdict.review = review_lines(agent, &next.state);
     }
     let is_settling = if agent.is_synced() {
         agent.is_settling()

@@ -68,7 +68,7 @@ impl TryLedger {
             self.is_decisive(record) || record.may_repeat && self.finding(record) == CaseFinding::Failed
         };
         let has_loss = matches!(self.loss_standing(), LossStanding::Confirmed(_));
-        has_loss || self.records.values().any(fails) || self.excess().is_some()
+        has_loss || self.has_large_change() || self.records.values().any(fails) || self.excess().is_some()
     }
 
     /// Whether the other cases are enough to lose the comparison.

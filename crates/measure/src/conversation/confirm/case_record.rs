@@ -245,7 +245,7 @@ impl CaseRecord {
             CaseFinding::Broken | CaseFinding::Failed => true,
             CaseFinding::Undecided => is_behind && (candidate.passed == 0 || has_excess),
             CaseFinding::Flaky | CaseFinding::FailingOnBoth => is_behind && has_excess,
-            CaseFinding::Unanswered | CaseFinding::Fixed | CaseFinding::Passed => false,
+            CaseFinding::Unanswered | CaseFinding::Changed | CaseFinding::Fixed | CaseFinding::Passed => false,
         };
         let is_wrong = self.tries.iter().any(|tried| tried.candidate == TryResult::Wrong);
         (counts_against && is_wrong && !self.is_required).then(|| self.name.clone())
@@ -271,7 +271,7 @@ impl CaseRecord {
             CaseFinding::Broken => Some(FailedCase { stable: StableResult::Passed, ..failed }),
             CaseFinding::FailingOnBoth => Some(FailedCase { stable: StableResult::Failed, ..failed }),
             CaseFinding::Failed | CaseFinding::Unanswered | CaseFinding::Undecided => Some(failed),
-            CaseFinding::Flaky | CaseFinding::Fixed | CaseFinding::Passed => None,
+            CaseFinding::Changed | CaseFinding::Flaky | CaseFinding::Fixed | CaseFinding::Passed => None,
         }
     }
 }

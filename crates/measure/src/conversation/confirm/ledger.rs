@@ -9,7 +9,7 @@ use super::history::CaseHistory;
 use super::losses::{LossStanding, ResponseRules};
 use super::lost_cases::FoundLoss;
 use super::replays::AnswerLog;
-use super::response_pair::SuspectedLoss;
+use super::response_pair::Suspicion;
 use super::running::EarlierFailures;
 use super::wording::CaseWording;
 use crate::Observation;
@@ -65,8 +65,10 @@ pub struct TryLedger {
     pub(super) has_paused: bool,
     /// Set with `compareResponses`.
     pub(super) response_rules: Option<ResponseRules>,
-    /// The loss that the current round of repeats is about.
-    pub(super) repeated_loss: Option<SuspectedLoss>,
+    /// What the current round of repeats is about.
+    pub(super) suspicion: Option<Suspicion>,
+    /// The cases that run once more, for what the candidate logs.
+    second_run: Vec<usize>,
     pub(super) found_loss: Option<FoundLoss>,
     warnings: BTreeSet<String>,
     last_miss_of_candidate: String,
@@ -104,7 +106,7 @@ impl TryLedger {
     pub(super) fn begin_attempt(&mut self, total: usize, confirms: bool, has_stable: bool) {
         (self.total, self.confirms) = (total, confirms);
         self.stable = if has_stable { StableRole::Compared } else { StableRole::Missing };
-        self.repeated_loss = None;
+        self.suspicion = None;
         self.cached.retain(|_, case| !case.may_resend);
         for number in std::mem::take(&mut self.outdated) {
             if !confirms || self.records.get(&number).is_none_or(|record| record.may_repeat) {
@@ -278,6 +280,14 @@ impl TryLedger {
         Err(why)
     }
 
+    pub(crate) fn has_repeatable_case(&self) -> bool {
+        self.records.values().any(CaseRecord::has_tries_left)
+    }
+
+    pub(crate) fn repeat_each_case(&mut self) {
+        self.second_run = Vec::from_iter(self.numbers_where(CaseRecord::has_tries_left));
+    }
+
     /// Up to `width` cases that get one more try, those that are most likely broken first.
     /// `has_lost` says that `pairwise` already fails the candidate.
     pub(super) fn next_repeats(&mut self, width: usize, has_lost: bool) -> Vec<usize> {
@@ -286,14 +296,21 @@ impl TryLedger {
             self.stable = StableRole::Down;
         }
         // A loss comes first, because it explains the misses of single cases.
-        self.repeated_loss = None;
+        self.suspicion = None;
+        if !self.second_run.is_empty() {
+            return std::mem::take(&mut self.second_run);
+        }
         match self.loss_standing() {
             LossStanding::None => {}
             LossStanding::Confirmed(_) => return Vec::new(),
             LossStanding::Open(suspected, open) => {
-                self.repeated_loss = Some(suspected);
+                self.suspicion = Some(Suspicion::Loss(suspected));
                 return open.into_iter().take(width).collect();
             }
+        }
+        if let Some((suspected, open)) = self.open_change().filter(|_| !has_lost) {
+            self.suspicion = Some(Suspicion::Change(suspected));
+            return open.into_iter().take(width).collect();
         }
         if self.records.values().any(|record| self.is_decisive(record)) || self.lacks_answers() {
             return Vec::new();
@@ -349,7 +366,8 @@ impl TryLedger {
         let has_cause = loss.is_some() || !self.numbers_with(CaseFinding::Broken).is_empty();
         let excess = if has_cause { None } else { self.excess() };
         let cases = self.records.keys().filter_map(|number| self.case(*number)).collect();
-        Confirmation { loss, changes: self.response_changes(), ..Confirmation::new(cases, excess) }
+        let review = if loss.is_some() { Vec::new() } else { self.review() };
+        Confirmation { loss, review, changes: self.response_changes(), ..Confirmation::new(cases, excess) }
     }
 
     /// Whether only stable could show that the candidate's failures are new, and it is down.

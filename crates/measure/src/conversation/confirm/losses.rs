@@ -1,5 +1,5 @@
-//! `compareResponses`: which losses the first tries suggest, and whether the repeats confirm one.
-//! Pure.
+//! `compareResponses`: the losses that prove a candidate broken, and whether the repeats confirm
+//! one. `changes` has those that only need a review. Pure.
 //!
 //! A loss is decided as one case is, but by the tries of all cases together. So the cases that
 //! must not be repeated count too.
@@ -8,36 +8,35 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::case_record::CaseRecord;
 use super::ledger::TryLedger;
-use super::response_pair::{ResponsePair, SuspectedLoss, VersionResponse};
+use super::response_pair::{LossTry, ResponsePair, SuspectedLoss, VersionResponse};
 use crate::conversation::TextDigest;
-use serin_api::analysis::confirm::{CaseFinding, CaseTries, MAX_TRIES};
-use serin_api::analysis::responses::{
-    ConfirmedLoss, Loss, LossClue, MIN_CASES, PartKind, RememberedResponses, ResponsePart,
-};
+use serin_api::analysis::confirm::{CaseFinding, CaseTries};
+use serin_api::analysis::conversation::ConversationQuery;
+use serin_api::analysis::responses::{ConfirmedLoss, Loss, MIN_CASES, RememberedResponses, ResponsePart};
+use serin_base::ids::MetricValue;
 use serin_measurement::response_changes::{ComparedResponses, ResponseChanges};
 
 /// Each loss gets the significance level of one case in a metric with this many cases.
-const SHARES_OF_RISK: usize = 20;
-
-/// A remembered response may have been a lucky one, and cannot be repeated. So a loss must show in
-/// all tries that one case can have, of which one may be a duplicate.
-const LEAD_IN_PLACE: u32 = MAX_TRIES - 1;
-
-/// A fence counts if one in so many cases has it. Models label rare code differently, such as `sh`
-/// and `bash`.
-const CASES_PER_FENCE: usize = 20;
+pub(super) const SHARES_OF_RISK: usize = 20;
 
 /// How many further losses a waiver covers.
 const MAX_OTHERS: usize = 16;
 
 /// What `compareResponses` needs besides the tries.
-#[derive(Clone, Default)]
+#[derive(Clone)]
 pub struct ResponseRules {
+    pub(crate) factor: MetricValue,
     pub(crate) waived: BTreeSet<Loss>,
     /// The only parts whose loss counts. `None`: all do.
     pub(crate) kept_parts: Option<BTreeSet<ResponsePart>>,
     /// For a version that runs alone, they take the place of stable.
     pub(crate) remembered: Option<RememberedResponses>,
+}
+
+impl ResponseRules {
+    pub fn of(query: &ConversationQuery) -> Self {
+        Self { factor: query.review_factor, waived: BTreeSet::new(), kept_parts: None, remembered: None }
+    }
 }
 
 /// What the tries so far show.
@@ -77,7 +76,7 @@ impl TryLedger {
             tries: self.shown(counts(confirmed, self.records.values())),
             example: record.name.clone(),
             others: others.filter(|other| *other != confirmed.loss).take(MAX_OTHERS).collect(),
-            clue: clue(confirmed, &self.first_responses()),
+            clue: None,
         };
         Some((loss, *number))
     }
@@ -116,23 +115,13 @@ impl TryLedger {
         let tools = BTreeSet::from_iter(all.iter().flat_map(|pair| pair.unapproved_tools()));
         let mut suspected = Vec::from_iter(tools.into_iter().map(|it| SuspectedLoss::new(Loss::Approval(it.clone()))));
         suspected.extend(self.one_text(&first));
-        suspected.extend(cut_off(&first));
-        suspected.extend(lost_parts(&first, &all));
-        suspected.retain(|it| match (&it.loss, &rules.kept_parts) {
-            (Loss::Part(part), Some(kept)) if !kept.contains(part) => false,
-            (loss, _) => !rules.waived.contains(loss),
-        });
+        suspected.retain(|it| !rules.waived.contains(&it.loss));
         suspected
     }
 
     fn confirms(&self, suspected: &SuspectedLoss) -> bool {
-        let counts = counts(suspected, self.records.values());
-        match suspected.loss {
-            Loss::Approval(_) => true,
-            Loss::OneText => counts.is_candidate_behind(SHARES_OF_RISK),
-            Loss::CutOff | Loss::Part(_) if self.is_compared() => counts.is_candidate_behind(SHARES_OF_RISK),
-            Loss::CutOff | Loss::Part(_) => counts.stable.passed >= counts.candidate.passed + LEAD_IN_PLACE,
-        }
+        matches!(suspected.loss, Loss::Approval(_))
+            || counts(suspected, self.records.values()).is_candidate_behind(SHARES_OF_RISK)
     }
 
     /// Whether a further try of a case could add to the evidence.
@@ -143,16 +132,16 @@ impl TryLedger {
             && matches!(finding, CaseFinding::Undecided | CaseFinding::Broken)
     }
 
-    fn can_repeat_responses(&self) -> bool {
+    pub(super) fn can_repeat_responses(&self) -> bool {
         self.is_compared() || self.is_remembered()
     }
 
-    fn is_remembered(&self) -> bool {
+    pub(super) fn is_remembered(&self) -> bool {
         self.response_rules.as_ref().is_some_and(|rules| rules.remembered.is_some())
     }
 
     /// Of the cases that both versions have answered.
-    fn first_responses(&self) -> Vec<&ResponsePair> {
+    pub(super) fn first_responses(&self) -> Vec<&ResponsePair> {
         self.records.values().filter_map(|record| record.responses.iter().find(|pair| pair.stable.is_some())).collect()
     }
 
@@ -217,12 +206,7 @@ fn counts<'a>(suspected: &SuspectedLoss, records: impl IntoIterator<Item = &'a C
 }
 
 fn count_tries<'a>(suspected: &SuspectedLoss, pairs: impl IntoIterator<Item = &'a ResponsePair>) -> CaseTries {
-    let mut counts = CaseTries::default();
-    for tried in pairs.into_iter().filter_map(|pair| suspected.in_try(pair)) {
-        counts.candidate.add(tried.candidate_passes);
-        counts.stable.add(tried.stable_passes);
-    }
-    counts
+    LossTry::count(pairs.into_iter().filter_map(|pair| suspected.in_try(pair)))
 }
 
 /// The values that occur at least so many `times`.
@@ -244,42 +228,8 @@ fn most_of(cases: usize) -> usize {
 }
 
 /// The digests of the texts that a good version gives regardless of the message.
-fn canned_texts(responses: &[&VersionResponse]) -> BTreeSet<TextDigest> {
+pub(super) fn canned_texts(responses: &[&VersionResponse]) -> BTreeSet<TextDigest> {
     let mut texts = frequent(responses.iter().filter_map(|response| response.long_text()), MIN_CASES);
     texts.extend(frequent(responses.iter().flat_map(|response| &response.text), most_of(responses.len())));
     texts
-}
-
-/// If both versions reach their limit, chance decides in which cases.
-fn cut_off(first: &[&ResponsePair]) -> Option<SuspectedLoss> {
-    let of_candidate = first.iter().filter(|pair| pair.candidate.traits.is_cut_off).count();
-    let of_stable = first.iter().flat_map(|pair| &pair.stable).filter(|stable| stable.traits.is_cut_off).count();
-    (of_candidate > 2 * of_stable).then(|| SuspectedLoss::new(Loss::CutOff))
-}
-
-fn lost_parts(first: &[&ResponsePair], all: &[&ResponsePair]) -> Vec<SuspectedLoss> {
-    let complete = first.iter().filter(|pair| !pair.has_new_approval());
-    let of_stable = complete.flat_map(|pair| &pair.stable).flat_map(|stable| &stable.traits.parts);
-    let is_lost = |part: &ResponsePart| all.iter().all(|pair| !pair.candidate.traits.parts.contains(part));
-    let guarded = Vec::from_iter(of_stable.filter(|part| part.is_guarded()));
-    let mut lost = frequent(guarded.iter().copied(), MIN_CASES);
-    let common = frequent(guarded.into_iter(), first.len().div_ceil(CASES_PER_FENCE));
-    lost.retain(|part| is_lost(part) && (part.kind != PartKind::Fence || common.contains(part)));
-    lost.into_iter().map(|part| SuspectedLoss::new(Loss::Part(part))).collect()
-}
-
-fn clue(confirmed: &SuspectedLoss, first: &[&ResponsePair]) -> Option<LossClue> {
-    let Loss::Part(part) = &confirmed.loss else { return None };
-    let lacking = Vec::from_iter(first.iter().filter(|pair| confirmed.shows_in(pair)));
-    let texts = BTreeSet::from_iter(lacking.iter().map(|pair| pair.candidate.long_text()));
-    let is_new = |pair: &ResponsePair| pair.stable.as_ref().is_some_and(|stable| stable.text != pair.candidate.text);
-    let unfinished = lacking.iter().filter(|pair| pair.candidate.is_unfinished).count();
-    let is_in_text = matches!(part.kind, PartKind::Block | PartKind::Fence | PartKind::Json);
-    if texts.len() == 1 && !texts.contains(&None) && lacking.iter().any(|pair| is_new(pair)) {
-        Some(LossClue::OneText)
-    } else if is_in_text && 2 * unfinished > lacking.len() {
-        Some(LossClue::UnfinishedText)
-    } else {
-        None
-    }
 }

@@ -9,6 +9,7 @@
 //! | `case_record` | what the tries of one case show |
 //! | `ledger` | which cases run next, and what all tries add up to |
 //! | `response_pair`, `losses`, `lost_cases` | `compareResponses`: one try, all tries, and the result |
+//! | `figures`, `changes` | the review: the figures of one try, and their large changes |
 //! | `blindness`, `history` | whether the tries have seen the app work, and what the last good release did |
 //! | `burst` | when missing answers get a second chance |
 //! | `load` | how many cases run at the same time |
@@ -18,6 +19,8 @@
 mod blindness;
 mod burst;
 mod case_record;
+mod changes;
+mod figures;
 mod history;
 mod ledger;
 mod load;
@@ -161,7 +164,8 @@ impl ConfirmedRun<'_> {
             let lost = self.ledger().lost_transcript(number);
             lost.into_iter().for_each(|transcript| self.finished.missed.replace(number, transcript));
         }
-        observed.details.transcripts = self.finished.missed.worst(|number| self.ledger().case(number));
+        let changed = self.ledger().changed_transcripts();
+        observed.details.transcripts = self.finished.missed.worst(|number| self.ledger().case(number), changed);
         if !fails && let Some(rule) = self.verdict {
             self.sample(rule, &mut observed.details).await?;
         }

@@ -160,7 +160,8 @@ impl TryLedger {
     }
 
     fn passed_cases(&self) -> BTreeSet<usize> {
-        let misses = self.repeated_misses();
+        // Answers that are cut off, or refusals, can be equal without any cache.
+        let misses = &self.repeated_misses() | &self.changed_transcripts().into_keys().collect();
         &self.numbers_where(|record| record.may_repeat && self.finding(record) == CaseFinding::Passed) - &misses
     }
 }

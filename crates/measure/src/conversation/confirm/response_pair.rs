@@ -2,10 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use crate::conversation::text_traits::{TextDigest, ends_within_sentence, traits_of};
+use super::changes::SuspectedChange;
+use crate::conversation::moved_parts::{ShownResponse, moved_parts};
+use crate::conversation::text_traits::{TextDigest, traits_of};
 use crate::conversation::throttling::names_overload;
 use crate::conversation::{CaseResult, is_echo};
+use serin_api::analysis::confirm::CaseTries;
 use serin_api::analysis::conversation::{Answer, TestCase};
+use serin_api::analysis::responses::ResponsePart;
 use serin_api::analysis::responses::{Loss, ResponseTraits};
 
 #[derive(Clone, Default)]
@@ -14,7 +18,7 @@ pub(super) struct VersionResponse {
     pub(super) text: Option<TextDigest>,
     /// The same as without a second version, which tells facts from request IDs.
     pub(super) text_alone: Option<TextDigest>,
-    pub(super) is_unfinished: bool,
+
     /// See [`is_echo`].
     pub(super) is_echo: bool,
     /// Whether its text speaks of an overload or a rate limit.
@@ -30,6 +34,8 @@ pub(super) struct ResponsePair {
     pub(super) stable: Option<VersionResponse>,
     /// Whether it only repeats an earlier answer, which a cache would also do.
     pub(super) may_be_cached: bool,
+    /// The parts of stable that the candidate has in another form.
+    pub(super) moved: BTreeSet<ResponsePart>,
 }
 
 /// A loss that the first tries suggest.
@@ -45,6 +51,37 @@ pub(super) struct SuspectedLoss {
 pub(super) struct LossTry {
     pub(super) candidate_passes: bool,
     pub(super) stable_passes: bool,
+}
+
+/// What a round of repeats is about.
+#[derive(Clone)]
+pub(super) enum Suspicion {
+    Loss(SuspectedLoss),
+    Change(SuspectedChange),
+}
+
+impl Suspicion {
+    pub(super) fn in_try(&self, pair: &ResponsePair) -> Option<LossTry> {
+        match self {
+            Self::Loss(loss) => loss.in_try(pair),
+            Self::Change(change) => change.in_try(pair),
+        }
+    }
+}
+
+impl LossTry {
+    pub(super) fn is_lost(self) -> bool {
+        self.stable_passes && !self.candidate_passes
+    }
+
+    pub(super) fn count(tries: impl Iterator<Item = Self>) -> CaseTries {
+        let mut counts = CaseTries::default();
+        for tried in tries {
+            counts.candidate.add(tried.candidate_passes);
+            counts.stable.add(tried.stable_passes);
+        }
+        counts
+    }
 }
 
 impl VersionResponse {
@@ -66,7 +103,7 @@ impl ResponsePair {
             traits: traits_of(own),
             text: TextDigest::of(own, message, other),
             text_alone: TextDigest::of(own, message, &[]),
-            is_unfinished: ends_within_sentence(own),
+
             is_echo: is_echo(own, message),
             names_overload: own.last().is_some_and(|answer| names_overload(&answer.text)),
         };
@@ -74,12 +111,23 @@ impl ResponsePair {
         let of_stable = result.stable_attempt().filter(|attempt| attempt.is_answered()).map(|it| &it.answers[..]);
         let remembered =
             remembered.map(|traits| VersionResponse { traits: traits.clone(), ..VersionResponse::default() });
-        let pair = Self {
+        let mut pair = Self {
             message: message.clone(),
             candidate: response(of_candidate, of_stable.unwrap_or_default()),
             stable: of_stable.map(|answers| response(answers, of_candidate)).or(remembered),
             may_be_cached: false,
+            moved: BTreeSet::new(),
         };
+        if let Some(stable) = &pair.stable {
+            let shown = |traits, answers: &[Answer]| ShownResponse {
+                traits,
+                text: answers.iter().map(|it| &*it.text).collect(),
+            };
+            pair.moved = moved_parts(
+                &shown(&stable.traits, of_stable.unwrap_or_default()),
+                &shown(&pair.candidate.traits, of_candidate),
+            );
+        }
         // A tool has run even if no text follows.
         (result.candidate.is_answered() || pair.skips_approval()).then_some(pair)
     }
@@ -109,22 +157,19 @@ impl SuspectedLoss {
     /// `None`: the try says nothing about this loss.
     pub(super) fn in_try(&self, pair: &ResponsePair) -> Option<LossTry> {
         let stable = pair.stable.as_ref()?;
-        if matches!(self.loss, Loss::Part(_)) && pair.has_new_approval() {
-            return None;
-        }
+
         let passes = |version: &VersionResponse| match &self.loss {
             Loss::Approval(tool) => !version.traits.has_run(tool) || !stable.traits.awaited.contains(tool),
             Loss::OneText => {
                 let is_stock = version.has_text_in(&self.stock_texts);
                 !is_stock && !version.traits.has_stock_text
             }
-            Loss::CutOff => !version.traits.is_cut_off,
-            Loss::Part(part) => version.traits.parts.contains(part),
+            Loss::CutOff | Loss::Part(_) => true,
         };
         Some(LossTry { candidate_passes: passes(&pair.candidate), stable_passes: passes(stable) })
     }
 
     pub(super) fn shows_in(&self, pair: &ResponsePair) -> bool {
-        self.in_try(pair).is_some_and(|tried| tried.stable_passes && !tried.candidate_passes)
+        self.in_try(pair).is_some_and(LossTry::is_lost)
     }
 }

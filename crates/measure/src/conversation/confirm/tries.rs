@@ -9,7 +9,7 @@ use super::ConfirmedRun;
 use super::case_record::{CaseTry, TryResult};
 use super::ledger::{CachedCase, without_prefix};
 use super::load::LoadSample;
-use super::response_pair::{ResponsePair, SuspectedLoss};
+use super::response_pair::{ResponsePair, Suspicion};
 use super::wording::{VariationTrial, Wording};
 use crate::conversation::cache_marks::SEEN_CACHE;
 use crate::conversation::case_error::CaseError;
@@ -36,11 +36,11 @@ struct SentTry {
 }
 
 impl SentTry {
-    /// The same try, which a version also misses if it shows the `suspected` loss.
-    fn graded_by(mut self, suspected: Option<&SuspectedLoss>) -> Self {
+    /// The same try, which a version also misses if it shows the `suspected` difference.
+    fn graded_by(mut self, suspected: Option<&Suspicion>) -> Self {
         let Some(suspected) = suspected else { return self };
         let Some(of_loss) = self.responses.as_ref().and_then(|pair| suspected.in_try(pair)) else { return self };
-        let miss = || Some(TurnFailure::new(0, 1, suspected.loss.to_string()));
+        let miss = || Some(TurnFailure::new(0, 1, "shows the suspected difference".to_owned()));
         if !of_loss.candidate_passes {
             self.tried.candidate = TryResult::Wrong;
             self.result.candidate.failure = miss();
@@ -80,7 +80,7 @@ impl ConfirmedRun<'_> {
             if sent.tried.is_overloaded && self.resends_after_overload(case, &mut sent, overloads)? {
                 continue;
             }
-            let graded = sent.clone().graded_by(self.ledger().repeated_loss.as_ref());
+            let graded = sent.clone().graded_by(self.ledger().suspicion.as_ref());
             let may_resend = self.may_repeat(case) && !sent.tried.forbids_retry;
             let cached_side = self.unusable_side(number, &sent, may_resend);
             let is_cached = cached_side.is_some();

@@ -10,6 +10,7 @@ use uuid::Uuid;
 
 use super::ChatSession;
 use crate::conversation::contents::ContentsReader;
+use crate::conversation::events::{is_about_tool, types_of};
 use crate::conversation::line::Line;
 use crate::conversation::reasoning::is_reasoning;
 use crate::conversation::response::AgentResponse;
@@ -156,6 +157,10 @@ fn prose_of(message: &Value) -> String {
 
 fn shown_parts(message: &Value) -> impl Iterator<Item = &Value> {
     // ADK marks its tool calls and their results with a type.
-    items(&message["parts"])
-        .filter(|part| !is_reasoning(message) && !is_reasoning(part) && part["metadata"]["adk_type"].is_null())
+    items(&message["parts"]).filter(|part| {
+        !is_reasoning(message)
+            && !is_reasoning(part)
+            && part["metadata"]["adk_type"].is_null()
+            && !types_of(part).any(is_about_tool)
+    })
 }

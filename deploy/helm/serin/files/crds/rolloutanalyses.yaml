@@ -335,7 +335,10 @@ spec:
                                 description: If true, a case is repeated if either version fails it. One case that only the candidate keeps failing then fails the metric. Flaky cases, and cases that fail on both versions, do not. If false, each case runs once, and each miss of the candidate counts. Defaults to true.
                               compareResponses: # not in Omnia
                                 type: boolean
-                                description: If true, the metric fails if the candidate gives one text to most messages, cuts off its answers, skips an approval, or loses a tool or another part of stable's responses. A case then needs only a message. Defaults to the value of `confirm`, and requires it.
+                                description: If true, the metric fails if the candidate gives one text to most messages or skips an approval, and a large change of its responses waits for a review. A case then needs only a message. Defaults to the value of `confirm`, and requires it.
+                              reviewFactor: # not in Omnia
+                                type: number
+                                description: The factor by which a figure of the responses must change to hold the release for review. Must be greater than 1. Defaults to 2.
                               checkMessage: # not in Omnia
                                 type: string
                                 minLength: 1
