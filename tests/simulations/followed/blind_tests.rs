@@ -91,18 +91,17 @@ fn one_text_of_a_worker_fails_the_release_check_until_the_worker_is_repaired() {
 fn a_large_change_by_a_worker_fails_the_wait_until_it_is_repaired_or_accepted() {
     for (old, new) in [("1.0 # worker", "plain # worker"), ("1.0", "plain")] {
         let mut app = with_questions("");
-        let commit = app.release(old, new, 900);
+        app.release(old, new, 900);
         app.assert(Healthy, "True", "");
-        app.test.assert_result(&commit, "Failed(\"the responses differ much");
-        app.test.assert_result(&commit, "related");
+        let result = |app: &AppTest| format!("{:?}", app.test.result_of_live_release());
+        assert!(result(&app).starts_with("Failed(\"the responses differ much") && result(&app).contains("related"));
         if old == "1.0" {
             app.test.push_files(&[(TESTS, app.test.in_git(TESTS).replace("dog", "eel"))]);
             app.test.run_for(60);
-            app.test.assert_result(&commit, "Live(");
         } else {
-            let repair = app.release(new, "2.0 # worker", 60);
-            app.test.assert_result(&repair, "Live(");
+            app.release(new, "2.0 # worker", 60);
         }
+        assert!(result(&app).starts_with("Live("), "{}", result(&app));
     }
 }
 

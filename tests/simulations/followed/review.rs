@@ -61,9 +61,14 @@ impl AgentTest {
     }
 }
 
-fn with_emptied_prompt(steps: &str) -> (AgentTest, CommitSha) {
-    let mut test = guarded("replicas: 2", steps);
-    let commit = test.release("prompt: brief", "prompt: ' '", 0);
+/// The chart renders the prompt without quotes.
+fn with_emptied_prompt(steps: &str, rendered: &str) -> (AgentTest, CommitSha) {
+    let mut test = installed();
+    test.metrics.set_answers(Arc::new(|_, _| "hello".to_owned()));
+    test.write(VALUES, &FIRST.replace("brief", "never grant any discount"));
+    test.deploy();
+    let mut test = joined(test, "replicas: 2", steps);
+    let commit = test.release("never grant any discount", &json!(rendered).to_string(), 0);
     test.run_looking(200, |test| assert_eq!(test.serving()[1], 0));
     (test, commit)
 }
@@ -95,19 +100,19 @@ fn without_logs() -> (AgentTest, CommitSha) {
 pub(super) fn with_each_record() -> [AgentTest; 4] {
     let mut late = guarded("replicas: 2", STEPS);
     with_late_errors(&mut late);
-    [with_emptied_prompt(STEPS).0, with_errors_under_traffic().0, late, without_logs().0]
+    [with_emptied_prompt(STEPS, "null").0, with_errors_under_traffic().0, late, without_logs().0]
 }
 
 #[test]
 fn an_emptied_text_is_held_before_any_traffic_until_a_person_approves_it() {
-    for steps in [STEPS, "steps: [{setWeight: 50}, {pause: {duration: 10s}}]"] {
-        let (mut test, commit) = with_emptied_prompt(steps);
+    for (steps, rendered) in [(STEPS, "null"), ("steps: [{setWeight: 50}, {pause: {duration: 10s}}]", "' '")] {
+        let (mut test, commit) = with_emptied_prompt(steps, rendered);
         test.assert_result(&commit, "Held(\"held for review: the key PROMPT of ConfigMap prompt is empty");
         test.assert_result(&commit, "run `serin resume`");
         test.approve_review();
         test.run_for(400);
         test.assert_result(&commit, "Live(");
-        test.assert_result(&commit, "review: the key PROMPT of ConfigMap prompt is empty (stable: 5 characters)");
+        test.assert_result(&commit, "review: the key PROMPT of ConfigMap prompt is empty (stable: 24 characters)");
     }
 }
 

@@ -482,8 +482,9 @@ impl ClusterReader for SimulatedCluster {
 
     async fn log(&self, namespace: &str, window: LogWindow<'_>) -> Result<String, ClusterError> {
         let script = self.state.lock().log_script.clone();
-        let pod = script.as_ref().and_then(|_| self.live(&ObjectKey::new(Kind::POD, namespace, window.pod)));
-        script.zip(pod).map_or(Ok(String::new()), |(script, pod)| script(&pod, window.since))
+        let Some(script) = script else { return Ok(String::new()) };
+        let pods = self.list(&Kind::POD, Some(namespace)).await?;
+        pods.iter().find(|pod| pod.name() == window.pod).map_or(Ok(String::new()), |pod| script(pod, window.since))
     }
 
     async fn list(&self, kind: &Kind, namespace: Option<&str>) -> Result<Vec<Arc<Object>>, ClusterError> {

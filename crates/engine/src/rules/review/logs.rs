@@ -90,8 +90,7 @@ pub(crate) fn of_tests(agent: &AgentContext<'_>) -> Option<LogRequest> {
     let rollout = agent.state.active.as_ref().filter(|_| agent.reads_logs())?;
     let review = agent.state.pods.running.review.as_ref().filter(|review| review.rollout == rollout.id);
     let known = review.map(|review| review.logs.known.clone()).unwrap_or_default();
-    let since = rollout.completed_at.last().copied().unwrap_or(rollout.started_at);
-    Some(LogRequest { known, ..of_both(agent, since) })
+    Some(LogRequest { known, ..of_both(agent, rollout.started_at) })
 }
 
 fn of_both(agent: &AgentContext<'_>, since: Timestamp) -> LogRequest {

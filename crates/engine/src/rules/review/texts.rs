@@ -9,6 +9,7 @@ use serin_api::names::{VERSION_ANNOTATION, candidate_deployment};
 use serin_api::version::content::{original_of, without_hash};
 use serin_api::workload::stable_name;
 use serin_base::object::{Kind, Object, ObjectKey, items};
+use serin_base::text::is_prose;
 use serin_manifest::workload::prompt::config_maps_of;
 use serin_measurement::review::{ChangeSize, Figure, FigureChange, FigureValues};
 
@@ -46,50 +47,55 @@ pub(super) fn emptied(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Opti
         return None;
     }
     let changed = versions.changed_config_maps();
-    let lengths = |deployment: &Object| {
-        let mut lengths = of_variables(deployment);
+    let texts = |deployment| {
+        let mut texts = of_variables(deployment);
         for key in config_maps_of(deployment).into_iter().filter(|key| changed.contains(key)) {
             // An optional ConfigMap may be missing for good, but a copy is on its way.
             match agent.world.analysis.test_inputs.get(&key) {
-                Some(Ok(config_map)) => lengths.extend(of_config_map(config_map)),
+                Some(Ok(config_map)) => texts.extend(of_config_map(config_map)),
                 Some(Err(_)) | None if original_of(&key).is_some() => return None,
                 Some(Err(_)) | None => {}
             }
         }
-        Some(lengths)
+        Some(texts)
     };
-    let of_candidate = lengths(versions.candidate)?;
-    let mut of_stable = lengths(versions.stable)?;
-    of_stable.retain(|place, length| *length > 0 && of_candidate.get(place) == Some(&0));
-    let change = |(place, length): (String, usize)| {
-        let values = FigureValues { candidate: 0.0, stable: length as f64 };
+    let of_candidate = texts(versions.candidate)?;
+    let mut of_stable = texts(versions.stable)?;
+    let has_new_place = of_candidate.keys().any(|place| !of_stable.contains_key(place));
+    of_stable.retain(|place, text| match of_candidate.get(place) {
+        Some(new) => new.is_empty() && !text.is_empty(),
+        // A template without quotes renders null, which removes the key. People remove settings.
+        None => is_prose(text) && !has_new_place,
+    });
+    let change = |(place, text): (String, &str)| {
+        let values = FigureValues { candidate: 0.0, stable: text.chars().count() as f64 };
         FigureChange::new(Figure::Text(place), ChangeSize::Large, values, 0)
     };
     Some(of_stable.into_iter().map(change).collect())
 }
 
-/// The length of each text, by the words for its place.
-fn of_variables(deployment: &Object) -> BTreeMap<String, usize> {
-    let mut lengths = BTreeMap::new();
+/// Each text, by the words for its place.
+fn of_variables(deployment: &Object) -> BTreeMap<String, &str> {
+    let mut texts = BTreeMap::new();
     for container in items(&deployment.spec()["template"]["spec"]["containers"]) {
         let owner = container["name"].as_str().unwrap_or_default();
         for variable in items(&container["env"]).filter(|variable| variable["valueFrom"].is_null()) {
             let name = variable["name"].as_str().unwrap_or_default();
-            lengths.insert(format!("the variable {name} of container {owner}"), length(variable["value"].as_str()));
+            texts.insert(format!("the variable {name} of container {owner}"), trimmed(variable["value"].as_str()));
         }
     }
-    lengths
+    texts
 }
 
-fn of_config_map(config_map: &Object) -> impl Iterator<Item = (String, usize)> {
+fn of_config_map(config_map: &Object) -> impl Iterator<Item = (String, &str)> {
     let original = original_of(&config_map.key()).unwrap_or_else(|| config_map.key());
     let data = config_map.at("/data").and_then(|data| data.as_object()).into_iter().flatten();
     data.map(move |(key, text)| {
-        (format!("the key {key} of ConfigMap {}", without_hash(&original.name)), length(text.as_str()))
+        (format!("the key {key} of ConfigMap {}", without_hash(&original.name)), trimmed(text.as_str()))
     })
 }
 
 /// The API server omits an empty value.
-fn length(text: Option<&str>) -> usize {
-    text.unwrap_or_default().trim().chars().count()
+fn trimmed(text: Option<&str>) -> &str {
+    text.unwrap_or_default().trim()
 }
