@@ -1,4 +1,4 @@
-//! Counts the releases that `compareResponses` rejects, beside the same cases with only `confirm`.
+//! Counts the releases that `compareResponses` holds or rejects, beside the same cases with only `confirm`.
 //!
 //! The agent is scripted, and varies in each part of its responses. So this measures Serin's
 //! statistics and not a model.
@@ -60,14 +60,14 @@ fn main() {
         ("loses a tool", Release::LosesTool, runs, Goal::None),
         ("cuts off three cases", Release::LowLimit, runs, Goal::None),
     ] {
-        let ours = rejected(release, true, runs);
-        table.row(name, ours, Some(rejected(release, false, BASELINE_RUNS)), "%", goal);
+        let ours = stopped(release, true, runs);
+        table.row(name, ours, Some(stopped(release, false, BASELINE_RUNS)), "%", goal);
     }
     table.print("the same cases with only confirm");
 }
 
 /// The percentage of `runs` in which `serin eval` fails.
-fn rejected(release: Release, compares_responses: bool, runs: u64) -> f64 {
+fn stopped(release: Release, compares_responses: bool, runs: u64) -> f64 {
     let routes = Router::new().route("/{run}/{version}/v1/chat/completions", post(complete));
     let server = HttpServer::start(0, None, routes.with_state(Arc::new(Agent { release, tries: Mutex::default() })));
     let directory = tempfile::tempdir().expect("a directory");

@@ -240,7 +240,13 @@ impl fmt::Display for FigureChange {
             Figure::Latency => write!(f, "a latency of {candidate:.1}s per case (stable: {stable:.1}s)"),
             Figure::Length => write!(f, "answers of {candidate:.0} characters (stable: {stable:.0})"),
             Figure::Part(part) => write!(f, "the {part} {in_cases}"),
-            Figure::Items(list) => write!(f, "the list \"{list}\" has a length of {candidate} (stable: {stable})"),
+            Figure::Items(list) => {
+                write!(
+                    f,
+                    "the {} has a length of {candidate} (stable: {stable})",
+                    ResponsePart::new(PartKind::List, list)
+                )
+            }
             Figure::FailedCalls(tool) => write!(f, "calls of the tool \"{tool}\" fail {in_cases}"),
             Figure::Language(language) => write!(f, "the language of the answers reads as {language} {in_cases}"),
             Figure::Refusals => write!(f, "apologies or refusals {in_cases}"),

@@ -63,7 +63,7 @@ pub(crate) fn suggested_cases(questions: &[String]) -> Vec<DefaultCase> {
     questions.iter().enumerate().map(case).collect()
 }
 
-const ADD_QUESTIONS: &str = "add real questions from your users to `tests` in the RolloutAnalysis";
+const ADD_QUESTIONS: &str = "add real questions from your users, with --question or to `tests` in the RolloutAnalysis";
 
 /// What stable has answered in one of the [`default_cases`].
 pub(crate) struct TriedCase {

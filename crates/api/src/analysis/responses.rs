@@ -58,6 +58,9 @@ impl ResponsePart {
     }
 }
 
+/// AG-UI's event with the result of a tool. A result that is a bare list has no other name.
+pub const AG_UI_RESULT: &str = "TOOL_CALL_RESULT";
+
 impl fmt::Display for ResponsePart {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let name = &self.name;
@@ -66,6 +69,7 @@ impl fmt::Display for ResponsePart {
             PartKind::Block => write!(f, "block \"{name}\""),
             PartKind::Fence => write!(f, "code fence \"{name}\""),
             PartKind::Json => f.write_str("JSON format"),
+            PartKind::List if name == AG_UI_RESULT => f.write_str("list that a tool returns"),
             PartKind::List => write!(f, "list \"{name}\""),
             PartKind::Field => write!(f, "field \"{name}\""),
             PartKind::Event => write!(f, "event \"{name}\""),

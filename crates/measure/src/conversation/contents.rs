@@ -12,7 +12,7 @@ use super::source_lists::sample_of_sources;
 use super::token_counts::NoticedTokens;
 use serin_api::analysis::conversation::ToolCall;
 use serin_api::analysis::conversation::{Answer, TestTurn, TextReading};
-use serin_api::analysis::responses::{PartKind, ResponsePart, ResponseTraits};
+use serin_api::analysis::responses::{AG_UI_RESULT, PartKind, ResponsePart, ResponseTraits};
 use serin_base::text::words_of;
 
 /// The text of a turn that only asks for approval, because an empty answer would fail.
@@ -86,10 +86,10 @@ impl ContentsReader {
         self.add_calls(event.called_tools());
         self.add_document(&event.with_name());
         // AG-UI has the result of a tool as JSON in a string.
-        if event.is(&["TOOL_CALL_RESULT"])
+        if event.is(&[AG_UI_RESULT])
             && let Some(Ok(result)) = event.data["content"].as_str().map(serde_json::from_str::<Value>)
         {
-            self.add_document(&json!({"TOOL_CALL_RESULT": result}));
+            self.add_document(&json!({AG_UI_RESULT: result}));
         }
     }
 
