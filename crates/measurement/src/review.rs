@@ -21,12 +21,17 @@ const ONE_CASE: f64 = 0.75;
 /// Tokens or characters. The size of a very short answer says nothing.
 const FEW_WORDS: f64 = 30.0;
 
+/// Bytes. They add little to a prompt.
+const FEW_SENTENCES: f64 = 500.0;
+
 /// Something that Serin measures of both versions.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(tag = "figure", content = "of", rename_all = "camelCase")]
 pub enum Figure {
     InputTokens,
     OutputTokens,
+    /// The bytes that the tools return. They stand in for input tokens that no response counts.
+    ToolResults,
     /// In seconds.
     Latency,
     /// In characters.
@@ -99,6 +104,7 @@ impl Figure {
         match self {
             Self::InputTokens => rule(Amount, None, FEW_WORDS),
             Self::OutputTokens => rule(Amount, Some(Trend::Rise), FEW_WORDS),
+            Self::ToolResults => rule(Amount, None, FEW_SENTENCES),
             Self::Latency | Self::LogError(_) => rule(Amount, Some(Trend::Rise), 1.0),
             // A request to be brief halves the answers.
             Self::Length => FigureRule { slack: 1.5, ..rule(Amount, Some(Trend::Fall), FEW_WORDS) },
@@ -237,6 +243,7 @@ impl fmt::Display for FigureChange {
         match &self.figure {
             Figure::InputTokens => write!(f, "{candidate:.0} input tokens per case (stable: {stable:.0})"),
             Figure::OutputTokens => write!(f, "{candidate:.0} output tokens per case (stable: {stable:.0})"),
+            Figure::ToolResults => write!(f, "the tools return {candidate:.0} bytes per case (stable: {stable:.0})"),
             Figure::Latency => write!(f, "a latency of {candidate:.1}s per case (stable: {stable:.1}s)"),
             Figure::Length => write!(f, "answers of {candidate:.0} characters (stable: {stable:.0})"),
             Figure::Part(part) => write!(f, "the {part} {in_cases}"),

@@ -101,13 +101,16 @@ pub struct ResponseTraits {
     pub input_tokens: Option<u32>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub output_tokens: Option<u32>,
+    /// The size of what the tools have returned. `None`: no response shows a result.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub result_bytes: Option<u32>,
     /// The tools whose calls have all failed.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub failed: BTreeSet<String>,
     /// `None`: a release before 0.8.0 has remembered the response.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub wording: Option<AnswerWording>,
-    /// The length of each list of sources, by its name.
+    /// The length of each list of sources, by its name, in the turn where it is longest.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub items: BTreeMap<String, u32>,
     /// Some text of each block and list. It is never stored.
@@ -153,9 +156,10 @@ impl ResponseTraits {
         self.parts.extend(other.parts.iter().cloned());
         self.awaited.extend(other.awaited.iter().cloned());
         self.is_cut_off |= other.is_cut_off;
+        self.result_bytes = self.result_bytes.into_iter().chain(other.result_bytes).reduce(u32::saturating_add);
         for (name, count) in &other.items {
-            let sum = self.items.entry(name.clone()).or_default();
-            *sum = sum.saturating_add(*count);
+            let longest = self.items.entry(name.clone()).or_default();
+            *longest = (*longest).max(*count);
         }
     }
 }

@@ -32,7 +32,8 @@ pub(super) struct CallResults {
     /// The name of each call, by its ID.
     names: BTreeMap<String, String>,
     failures: BTreeSet<CallKey>,
-    successes: BTreeSet<CallKey>,
+    /// With the bytes of each result.
+    successes: BTreeMap<CallKey, usize>,
 }
 
 impl CallResults {
@@ -50,8 +51,8 @@ impl CallResults {
         let mut results = RESULT_FIELDS.iter().filter_map(|field| object.get(field)).filter(|it| !it.is_null());
         if is_marked(object) || results.clone().any(is_error) {
             self.failures.insert(key);
-        } else if results.next().is_some() {
-            self.successes.insert(key);
+        } else if let Some(result) = results.next() {
+            self.successes.insert(key, result.as_str().map_or_else(|| result.to_string().len(), str::len));
         }
     }
 
@@ -62,11 +63,23 @@ impl CallResults {
 
     /// Whether a call of the `tool` has failed, and no other has succeeded.
     pub(super) fn only_fails(&self, tool: &str) -> bool {
-        let is_of_tool =
-            |key: &&CallKey| key.name.as_ref().or_else(|| self.name_of(key.id.as_ref()?)).is_some_and(|it| it == tool);
+        let is_of_tool = |key: &&CallKey| self.tool_of(key) == Some(tool);
         let failed = BTreeSet::from_iter(self.failures.iter().filter(is_of_tool).map(|key| &key.id));
         // A response can have one result twice, and mark only one of them.
-        !failed.is_empty() && self.successes.iter().filter(is_of_tool).all(|key| failed.contains(&key.id))
+        !failed.is_empty() && self.successes.keys().filter(is_of_tool).all(|key| failed.contains(&key.id))
+    }
+
+    /// The size of the results of these `tools`. A result that a response repeats counts once.
+    pub(super) fn bytes_from(&self, tools: &BTreeSet<&str>) -> Option<u32> {
+        let results = self.successes.iter().filter_map(|(key, bytes)| {
+            let tool = self.tool_of(key).filter(|tool| tools.contains(tool))?;
+            Some(((tool, &key.id), *bytes as u32))
+        });
+        BTreeMap::from_iter(results).into_values().reduce(u32::saturating_add)
+    }
+
+    fn tool_of<'a>(&'a self, key: &'a CallKey) -> Option<&'a str> {
+        key.name.as_ref().or_else(|| self.name_of(key.id.as_ref()?)).map(String::as_str)
     }
 }
 

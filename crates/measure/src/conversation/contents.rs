@@ -118,6 +118,7 @@ impl ContentsReader {
         let tools = self.traits.parts.iter().filter(|part| part.kind == PartKind::Tool);
         let tools = BTreeSet::from_iter(tools.map(|part| part.name.as_str()));
         let awaited = self.approvals.awaited_tools(&tools, &self.results);
+        self.traits.result_bytes = self.results.bytes_from(&tools);
         self.traits.failed =
             tools.into_iter().filter(|tool| self.results.only_fails(tool)).map(str::to_owned).collect();
         self.add_tools(&Vec::from_iter(awaited.iter().cloned()));
@@ -210,7 +211,8 @@ impl ContentsReader {
         {
             self.traits.samples.entry(ResponsePart::new(kind, name)).or_insert(sample);
             let sum = self.traits.items.entry(name.to_owned()).or_default();
-            *sum = sum.saturating_add(items.len() as u32);
+            // An item that has a list of the same name only groups the sources.
+            *sum = sum.saturating_add(items.iter().filter(|item| !item[name].is_array()).count() as u32);
         }
     }
 }

@@ -146,7 +146,8 @@ async fn a_cache_does_not_confirm_a_loss_by_chance() {
     let cached = async |first: fn(usize) -> Value| {
         TestServer::start(None, move |request| {
             let is_varied = message(request).contains("message ID");
-            json_response("200 OK", &if is_varied { with_sources(topic(request)) } else { first(topic(request)) })
+            let fresh = with(good(topic(request)), "/sources", json!(["a"]));
+            json_response("200 OK", &if is_varied { fresh } else { first(topic(request)) })
         })
         .await
     };

@@ -25,11 +25,20 @@ fn with_call(topic: usize, result: &Value) -> Value {
     with_field(topic, "steps", json!([{"tool_calls": [{"id": "c1", "name": "lookup"}]}, result]))
 }
 
+fn with_result(topic: usize, bytes: usize) -> Value {
+    with_call(topic, &json!({"tool_call_id": "c1", "content": "a".repeat(bytes)}))
+}
+
+/// Agno groups the sources by their query.
+fn with_groups(topic: usize, sources: usize) -> Value {
+    with_field(topic, "references", json!([{"query": "the topic", "references": vec!["a.md"; sources]}]))
+}
+
 #[tokio::test]
 async fn each_large_change_holds_a_release_with_its_cause() {
     let story: Script = |topic| with_text(topic, STORY);
     let usual: Script = |topic| with_usage(topic, 500, 50);
-    let releases: [(Script, Script, &str); 13] = [
+    let releases: [(Script, Script, &str); 15] = [
         (good, with_sources, r#"the list "sources" in 0 of 10 cases (stable: 3)"#),
         (|topic| with_field(topic, "sources", json!(["a.md"])), with_sources, "has a length of 1 (stable: 3)"),
         (good, |topic| with_field(topic, "tool_calls", json!([{"name": "lookup"}])), r#"the tool "lookup" in 0"#),
@@ -39,6 +48,8 @@ async fn each_large_change_holds_a_release_with_its_cause() {
         (|topic| with_usage(topic, 2500, 50), usual, "2500 input tokens per case (stable: 500)"),
         (|topic| with_usage(topic, 250, 50), usual, "250 input tokens per case (stable: 500)"),
         (|topic| with_usage(topic, 500, 100), usual, "100 output tokens per case (stable: 50)"),
+        (|topic| with_result(topic, 2000), |topic| with_result(topic, 400), "return 2000 bytes per case (stable: 400)"),
+        (|topic| with_groups(topic, 2), |topic| with_groups(topic, 5), "has a length of 2 (stable: 5)"),
         (good, story, "answers of 21 characters (stable: 96)"),
         (
             |topic| with_text(topic, "Das Tier TOPIC lebt im Wald und sucht in der Nacht sein Futter."),

@@ -12,6 +12,7 @@ pub(super) fn figures_in(pairs: &[&ResponsePair]) -> BTreeSet<Figure> {
     let mut figures = BTreeSet::from([
         Figure::InputTokens,
         Figure::OutputTokens,
+        Figure::ToolResults,
         Figure::Latency,
         Figure::Length,
         Figure::Refusals,
@@ -57,6 +58,7 @@ fn value(figure: &Figure, traits: &ResponseTraits) -> Option<f64> {
     match figure {
         Figure::InputTokens => traits.input_tokens.map(f64::from),
         Figure::OutputTokens => traits.output_tokens.map(f64::from),
+        Figure::ToolResults => traits.result_bytes.filter(|_| traits.input_tokens.is_none()).map(f64::from),
         Figure::Latency => Some(f64::from(traits.milliseconds) / 1000.0),
         Figure::Length => Some(traits.characters.into()),
         Figure::Part(part) => Some(traits.has(part).into()),
