@@ -62,15 +62,15 @@ impl AgentTest {
 }
 
 /// The chart renders the prompt without quotes.
-fn with_emptied_prompt(steps: &str, rendered: &str) -> (AgentTest, CommitSha) {
+fn with_emptied_prompt(steps: &str, rendered: &str) -> AgentTest {
     let mut test = installed();
     test.metrics.set_answers(Arc::new(|_, _| "hello".to_owned()));
     test.write(VALUES, &FIRST.replace("brief", "never grant any discount"));
     test.deploy();
     let mut test = joined(test, "replicas: 2", steps);
-    let commit = test.release("never grant any discount", &json!(rendered).to_string(), 0);
+    test.release("never grant any discount", &json!(rendered).to_string(), 0);
     test.run_looking(200, |test| assert_eq!(test.serving()[1], 0));
-    (test, commit)
+    test
 }
 
 fn with_errors_under_traffic() -> (AgentTest, CommitSha) {
@@ -100,19 +100,20 @@ fn without_logs() -> (AgentTest, CommitSha) {
 pub(super) fn with_each_record() -> [AgentTest; 4] {
     let mut late = guarded("replicas: 2", STEPS);
     with_late_errors(&mut late);
-    [with_emptied_prompt(STEPS, "null").0, with_errors_under_traffic().0, late, without_logs().0]
+    [with_emptied_prompt(STEPS, "null"), with_errors_under_traffic().0, late, without_logs().0]
 }
 
 #[test]
 fn an_emptied_text_is_held_before_any_traffic_until_a_person_approves_it() {
     for (steps, rendered) in [(STEPS, "null"), ("steps: [{setWeight: 50}, {pause: {duration: 10s}}]", "' '")] {
-        let (mut test, commit) = with_emptied_prompt(steps, rendered);
-        test.assert_result(&commit, "Held(\"held for review: the key PROMPT of ConfigMap prompt is empty");
-        test.assert_result(&commit, "run `serin resume`");
+        let mut test = with_emptied_prompt(steps, rendered);
+        let line = "review: the key PROMPT of ConfigMap prompt is empty (stable: 24 characters)";
+        let held = format!("{:?}", test.result_of_live_release());
+        assert!(held.starts_with("Held(") && held.contains(line) && held.contains("run `serin resume`"), "{held}");
         test.approve_review();
         test.run_for(400);
-        test.assert_result(&commit, "Live(");
-        test.assert_result(&commit, "review: the key PROMPT of ConfigMap prompt is empty (stable: 24 characters)");
+        let live = format!("{:?}", test.result_of_live_release());
+        assert!(live.starts_with("Live(") && live.contains(line), "{live}");
     }
 }
 

@@ -137,6 +137,16 @@ fn end_pods(state: &mut ClusterState, now: Timestamp) {
     }
 }
 
+/// The pod with this `name`, unless it is terminating.
+pub(super) fn pod_object(state: &ClusterState, namespace: &str, name: &str) -> Option<Object> {
+    state.workloads.iter().filter(|(key, _)| key.namespace == namespace).find_map(|(_, workload)| {
+        workload.sets.iter().find_map(|set| {
+            let pod = set.pods.iter().find(|pod| pod.name == name)?;
+            Some(pod.render(namespace, &set.template, workload.synced_at))
+        })
+    })
+}
+
 /// The pods with a label, as objects.
 pub(super) fn pod_objects(state: &ClusterState, namespace: Option<&str>, label: (&str, &str)) -> Vec<Arc<Object>> {
     // The names of an agent's Deployments begin with its own.

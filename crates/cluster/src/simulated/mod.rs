@@ -483,8 +483,8 @@ impl ClusterReader for SimulatedCluster {
     async fn log(&self, namespace: &str, window: LogWindow<'_>) -> Result<String, ClusterError> {
         let script = self.state.lock().log_script.clone();
         let Some(script) = script else { return Ok(String::new()) };
-        let pods = self.list(&Kind::POD, Some(namespace)).await?;
-        pods.iter().find(|pod| pod.name() == window.pod).map_or(Ok(String::new()), |pod| script(pod, window.since))
+        let pod = controllers::pod_object(&self.state.lock(), namespace, window.pod);
+        pod.map_or(Ok(String::new()), |pod| script(&pod, window.since))
     }
 
     async fn list(&self, kind: &Kind, namespace: Option<&str>) -> Result<Vec<Arc<Object>>, ClusterError> {
