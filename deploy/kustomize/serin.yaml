@@ -223,6 +223,20 @@ rules:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
+  name: serin-logs
+  labels:
+    app.kubernetes.io/name: serin
+    app.kubernetes.io/instance: serin
+rules:
+  # The errors that the pods of an agent log. Serin keeps only their kinds and counts.
+  - apiGroups: [""]
+    resources: [pods/log]
+    verbs: [get]
+---
+# Source: serin/templates/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
   name: serin-neighbours
   labels:
     app.kubernetes.io/name: serin
@@ -345,6 +359,23 @@ roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
   name: serin-gateway
+subjects:
+  - kind: ServiceAccount
+    name: serin
+    namespace: serin
+---
+# Source: serin/templates/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: serin-logs
+  labels:
+    app.kubernetes.io/name: serin
+    app.kubernetes.io/instance: serin
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: serin-logs
 subjects:
   - kind: ServiceAccount
     name: serin
