@@ -74,8 +74,8 @@ fn selects(service: &Object, deployment: &Object) -> bool {
 
 /// The pods that a Service selects.
 fn endpoints(state: &ClusterState, service: &Object, now: Timestamp) -> Value {
-    let pods =
-        controllers::pods(state, |key| state.current(key).is_some_and(|it| selects(service, &it)), now).into_iter();
+    let pods = controllers::listing::pods(state, |key| state.current(key).is_some_and(|it| selects(service, &it)), now)
+        .into_iter();
     pods.map(|pod| json!({"targetRef": {"name": pod.name}, "conditions": {"ready": pod.is_available}})).collect()
 }
 

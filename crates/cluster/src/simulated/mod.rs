@@ -241,7 +241,7 @@ impl SimulatedCluster {
     /// and see no further write of others. [`Self::clear_faults`] ends that.
     pub fn silence_watches(&self, label: (&str, &str)) {
         let mut state = self.state.lock();
-        state.stale_pods = Some(controllers::pod_objects(&state, None, label));
+        state.stale_pods = Some(controllers::listing::pod_objects(&state, None, label));
         state.set_lag(u64::from(u32::MAX));
     }
 
@@ -396,7 +396,7 @@ impl SimulatedCluster {
     /// All pods, as of the last [`Self::advance`].
     pub fn pods(&self) -> Vec<PodView> {
         let now = self.clock.now();
-        controllers::pods(&self.state.lock(), |_| true, now)
+        controllers::listing::pods(&self.state.lock(), |_| true, now)
     }
 
     /// The last hundred thousand writes, the oldest first.
@@ -483,7 +483,7 @@ impl ClusterReader for SimulatedCluster {
     async fn log(&self, namespace: &str, window: LogWindow<'_>) -> Result<String, ClusterError> {
         let script = self.state.lock().log_script.clone();
         let Some(script) = script else { return Ok(String::new()) };
-        let pod = controllers::pod_object(&self.state.lock(), namespace, window.pod);
+        let pod = controllers::listing::pod_object(&self.state.lock(), namespace, window.pod);
         pod.map_or(Ok(String::new()), |pod| script(&pod, window.since))
     }
 
@@ -526,7 +526,7 @@ impl ClusterReader for SimulatedCluster {
     ) -> Result<Vec<Arc<Object>>, ClusterError> {
         let mut objects = self.list_some(kind, namespace, |all| with_label(all, label))?;
         if *kind == Kind::POD {
-            objects.extend(controllers::pod_objects(&self.state.lock(), namespace, label));
+            objects.extend(controllers::listing::pod_objects(&self.state.lock(), namespace, label));
         }
         Ok(objects)
     }
