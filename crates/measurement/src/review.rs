@@ -220,7 +220,9 @@ impl FigureChange {
 pub fn in_order(mut changes: Vec<FigureChange>) -> Vec<FigureChange> {
     let all = changes.clone();
     changes.retain(|change| !all.iter().any(|other| other.explains(change)));
-    changes.sort_by(|one, other| one.size.cmp(&other.size).then(other.magnitude().total_cmp(&one.magnitude())));
+    // An error in the log is often the symptom of another change, which names the cause.
+    let rank = |change: &FigureChange| (change.size, matches!(change.figure, Figure::LogError(_)));
+    changes.sort_by(|one, other| rank(one).cmp(&rank(other)).then(other.magnitude().total_cmp(&one.magnitude())));
     changes.truncate(MAX_CHANGES);
     changes
 }
@@ -309,9 +311,10 @@ mod tests {
             change(Figure::InputTokens, ChangeSize::Large, 500.0, 1100.0),
             change(Figure::Part(ResponsePart::new(PartKind::Tool, "pay")), ChangeSize::Large, 12.0, 0.0),
             change(Figure::FailedCalls("pay".to_owned()), ChangeSize::Large, 0.0, 12.0),
+            change(Figure::LogError(LoggedKind { digest: String::new(), name: None }), ChangeSize::Large, 0.0, 50.0),
         ]);
-        assert_eq!(changes.len(), 3);
-        let expected = "calls of the tool \"pay\" fail in 12 of 12 cases (stable: 0), and 1 more large change";
+        assert_eq!(changes.len(), 4);
+        let expected = "calls of the tool \"pay\" fail in 12 of 12 cases (stable: 0), and 2 more large changes";
         assert_eq!(large_changes(&changes).as_deref(), Some(expected));
     }
 }
