@@ -420,15 +420,11 @@ fn steps_in_place(workload: &Object, file: &str, installed: Installed, access: T
 }
 
 fn next_steps(agent: &AgentKey, file: &str, installed: Installed, access: TokenAccess, scale_down: &str) -> String {
-    let wait = match access {
-        TokenAccess::ReadOnly => format!("serin wait {agent} --in-cluster"),
-        TokenAccess::Write => "serin wait".to_owned(),
-    };
     let first_steps = first_steps(file, installed, access);
     format!(
         "To guard each release, in the root of the repository:\n{first_steps}\n\
          3. Wait until Serin's pods serve beside yours. Continue only if this succeeds:\n     \
-            {wait} --timeout 10m\n\
+            serin wait {agent} --in-cluster --timeout 10m\n\
          4. {scale_down}\n   Push and deploy that. The agent is guarded when it is Healthy:\n     \
             serin status {agent}\n"
     )
