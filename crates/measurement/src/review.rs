@@ -62,6 +62,11 @@ pub struct LoggedKind {
     pub name: Option<String>,
 }
 
+impl LoggedKind {
+    /// How the name of a status begins.
+    pub const STATUS: &str = "HTTP status";
+}
+
 /// The way in which a figure has moved from stable to the candidate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trend {
@@ -114,6 +119,17 @@ impl Figure {
             Self::Language(_) => rule(MostCases, None, SEVERAL_CASES),
             Self::Refusals => rule(MostCases, Some(Trend::Rise), SEVERAL_CASES),
             Self::Reasoning | Self::CutOff => rule(Cases, Some(Trend::Rise), ONE_CASE),
+        }
+    }
+
+    /// One fault can change a figure, and log an exception, a status and a message. Each of these
+    /// says less about the cause than the one before.
+    fn vagueness(&self) -> u8 {
+        match self {
+            Self::LogError(LoggedKind { name: None, .. }) => 3,
+            Self::LogError(LoggedKind { name: Some(name), .. }) if name.starts_with(LoggedKind::STATUS) => 2,
+            Self::LogError(_) => 1,
+            _ => 0,
         }
     }
 
@@ -220,8 +236,7 @@ impl FigureChange {
 pub fn in_order(mut changes: Vec<FigureChange>) -> Vec<FigureChange> {
     let all = changes.clone();
     changes.retain(|change| !all.iter().any(|other| other.explains(change)));
-    // An error in the log is often the symptom of another change, which names the cause.
-    let rank = |change: &FigureChange| (change.size, matches!(change.figure, Figure::LogError(_)));
+    let rank = |change: &FigureChange| (change.size, change.figure.vagueness());
     changes.sort_by(|one, other| rank(one).cmp(&rank(other)).then(other.magnitude().total_cmp(&one.magnitude())));
     changes.truncate(MAX_CHANGES);
     changes
@@ -300,6 +315,22 @@ mod tests {
             assert!(!is_large(&figure, stable, small, 2.0) && is_large(&figure, stable, large, 2.0), "{figure:?}");
         }
         assert!(!is_large(&Figure::InputTokens, 500.0, 1400.0, 3.0));
+    }
+
+    #[test]
+    fn an_exception_comes_before_its_status_and_its_message() {
+        let names = [None, Some("HTTP status 500"), Some("KeyError")];
+        let change = |(name, lines): (Option<&str>, f64)| {
+            let kind = LoggedKind { digest: String::new(), name: name.map(str::to_owned) };
+            FigureChange::new(
+                Figure::LogError(kind),
+                ChangeSize::Large,
+                FigureValues { candidate: lines, stable: 0.0 },
+                0,
+            )
+        };
+        let changes = in_order(names.into_iter().zip([30.0, 20.0, 10.0]).map(change).collect());
+        assert_eq!(Vec::from_iter(changes.iter().map(|it| it.candidate.get())), [10.0, 20.0, 30.0]);
     }
 
     #[test]

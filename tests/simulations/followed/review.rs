@@ -63,7 +63,7 @@ impl AgentTest {
 
 /// The chart renders the prompt without quotes.
 fn with_emptied_prompt(steps: &str, rendered: &str) -> AgentTest {
-    let mut test = installed();
+    let test = installed();
     test.metrics.set_answers(Arc::new(|_, _| "hello".to_owned()));
     test.write(VALUES, &FIRST.replace("brief", "never grant any discount"));
     test.deploy();
@@ -195,6 +195,7 @@ fn a_new_error_after_the_promotion_sends_one_notification_for_half_an_hour() {
         told.len() == 1 && told[0].contains("KeyError") && told[0].contains("`serin rollback prod/agent`"),
         "{told:?}"
     );
+    assert!(inbox.attempts.lock().iter().all(|(told, _)| told.rollout.is_some()));
     test.assert_result(&commit, "warning: since the promotion");
     assert_eq!((test.versions(), test.health().0), (PROMOTED.map(str::to_owned), AgentHealth::Healthy));
 

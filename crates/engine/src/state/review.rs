@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+use super::RolloutResult;
 use super::check::CheckOutcome;
 use super::recorded::RolloutState;
 use serin_api::names::candidate_deployment;
@@ -78,6 +79,12 @@ impl RolloutState {
     pub fn awaits_approval(&self) -> bool {
         let review = self.pods.running.review.as_ref();
         review.is_some_and(|review| Some(&review.rollout) == self.rollout() && review.open.is_some())
+    }
+
+    /// The promotion after which the logs have raised the [`Self::alert`].
+    pub fn suspected_promotion(&self) -> Option<&RolloutResult> {
+        let review = self.pods.running.review.as_ref().filter(|review| review.logs.alert.as_deref() == self.alert())?;
+        self.last_result.as_ref().filter(|result| result.rollout == review.rollout && review.logs.alert.is_some())
     }
 
     /// Why the release that users already get may have a fault.

@@ -55,7 +55,7 @@ impl WaitsFor {
             WaitCause::Resume => "a person to resume it",
             WaitCause::Measurements => "the measurements of its analysis",
             WaitCause::MetricValue => "a metric to have a value",
-            WaitCause::Undecided => "a person to review the test results",
+            WaitCause::Undecided => "a person to review the release",
             WaitCause::Suspension => "a person to unsuspend it",
             WaitCause::Freeze => "the end of a freeze",
             WaitCause::Commit => "the commit of its promotion",

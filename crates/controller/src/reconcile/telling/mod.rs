@@ -179,7 +179,8 @@ impl Controller {
                 (NotificationEvent::Waiting, place, active.or(rejected), &report.message)
             }
             None if let Some(alert) = alert.as_ref().filter(|_| active.is_none()) => {
-                (NotificationEvent::Suspect, short_hash(alert.as_bytes()), None, alert)
+                let promoted = report.state.suspected_promotion().map(|it| (&it.rollout, it.candidate.as_str()));
+                (NotificationEvent::Suspect, short_hash(alert.as_bytes()), promoted, alert)
             }
             // A wait can be interrupted, for example by a restart of a pod.
             None if calls.get(agent).is_some_and(|(event, _)| *event == NotificationEvent::Waiting) => return,
