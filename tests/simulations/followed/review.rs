@@ -205,6 +205,17 @@ fn a_new_error_after_the_promotion_sends_one_notification_for_half_an_hour() {
 }
 
 #[test]
+fn a_review_without_findings_leaves_the_state_after_its_watch() {
+    let mut test = guarded("replicas: 2", STEPS);
+    let has_review =
+        |test: &AgentTest| test.live(Kind::AGENT_ROLLOUT, "agent").unwrap().at("/status/pods/review").is_some();
+    test.release("1.0.0", "2.0.0", 400);
+    assert!(has_review(&test));
+    test.run_for(1800);
+    assert!(!has_review(&test));
+}
+
+#[test]
 fn a_log_that_cannot_be_read_is_named_and_holds_nothing() {
     let (test, commit) = without_logs();
     test.assert_result(&commit, "Live(");

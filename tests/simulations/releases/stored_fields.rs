@@ -17,7 +17,7 @@ const DERIVED: [&str; 3] = ["summary", "replicas", "selector"];
 const NEVER_STORED: [&str; 7] = [
     "ComparedCase.answers",
     "FailedCase.answers",
-    "ResponseTraits.items",
+    "ResponseTraits.samples",
     "TakenMeasurement.transcripts",
     "TakenMeasurement.warnings",
     "VersionContent.applied",

@@ -59,7 +59,7 @@ pub(crate) fn next(agent: &AgentContext<'_>) -> Transition {
     running::run_check(agent, &mut next);
     standstill::update(agent, &mut next);
     held::update(agent, &mut next);
-    review::logs::watch(agent, &mut next);
+    review::follow_up(agent, &mut next);
     crate::releases::update(agent, &mut next);
     untold::update(agent, &mut next);
     if let Some(at) = inherited::room_check_at(agent, &next.state) {

@@ -11,7 +11,9 @@ use jiff::{SignedDuration, Timestamp};
 use crate::facts::Fact;
 use crate::input::context::AgentContext;
 use crate::rules::outcome::Transition;
+use crate::state::RolloutResult;
 use crate::state::active::{ActiveRollout, Phase};
+use crate::state::recorded::RolloutState;
 use crate::state::review::{LogRecord, ReleaseReview, log_advice};
 use serin_api::Step;
 use serin_api::duration::after;
@@ -122,7 +124,7 @@ fn traffic_since(rollout: &ActiveRollout) -> Option<Timestamp> {
 }
 
 /// Requests the reads that are due, and looks at those after the promotion.
-pub(crate) fn watch(agent: &AgentContext<'_>, next: &mut Transition) {
+pub(super) fn watch(agent: &AgentContext<'_>, next: &mut Transition) {
     if !agent.reads_logs() {
         return;
     }
@@ -133,14 +135,17 @@ pub(crate) fn watch(agent: &AgentContext<'_>, next: &mut Transition) {
     }
 }
 
+/// The promotion after which the logs are still read.
+pub(super) fn watched_promotion<'a>(agent: &AgentContext<'_>, state: &'a RolloutState) -> Option<&'a RolloutResult> {
+    let review = state.pods.running.review.as_ref().filter(|it| it.logs.has_stable && it.logs.alert.is_none())?;
+    let result = state.last_result.as_ref().filter(|it| it.rolled_back.is_none() && it.rollout == review.rollout)?;
+    (agent.reads_logs() && agent.now < after(result.at, WATCH_TIME)).then_some(result)
+}
+
 fn after_promotion(agent: &AgentContext<'_>, next: &mut Transition) {
-    let Some(result) = next.state.last_result.clone().filter(|result| result.rolled_back.is_none()) else { return };
-    let is_live =
-        |review: &&mut Box<ReleaseReview>| review.rollout == result.rollout && review.version == agent.stable.digest;
+    let Some(result) = watched_promotion(agent, &next.state).cloned() else { return };
+    let is_live = |review: &&mut Box<ReleaseReview>| review.version == agent.stable.digest;
     let Some(review) = next.state.pods.running.review.as_mut().filter(is_live) else { return };
-    if !review.logs.has_stable || review.logs.alert.is_some() || agent.now >= after(result.at, WATCH_TIME) {
-        return;
-    }
     if let Some(findings) = LogPeriod::AfterPromotion.findings(agent, &result.rollout) {
         // What was unchecked before the promotion stays so.
         review.logs.unread = review.logs.unread.take().or(findings.unread.clone());

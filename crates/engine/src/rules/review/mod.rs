@@ -43,6 +43,15 @@ pub(super) fn apply(
     outcome
 }
 
+/// Watches the logs. After a rollout and its watch, drops a review that has nothing to say, because
+/// the controller reads the pods of each agent with `status.pods`.
+pub(super) fn follow_up(agent: &AgentContext<'_>, next: &mut Transition) {
+    logs::watch(agent, next);
+    if next.state.active.is_none() && logs::watched_promotion(agent, &next.state).is_none() {
+        next.state.pods.running.review.take_if(|it| it.logs.alert.is_none() && it.lines(&agent.key).is_empty());
+    }
+}
+
 fn with_open_changes(
     agent: &AgentContext<'_>,
     rollout: &ActiveRollout,
