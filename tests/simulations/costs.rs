@@ -99,8 +99,8 @@ fn agents_with_a_deployment_cost_the_same_however_many_share_their_namespace() {
     let limits = [
         ("install", [6, 0, 20], [10, 9, 5]),
         ("one change", [5, 2, 37], [0; 3]),
-        // The preset fetches before each higher weight.
-        ("one rollout", [41, 27, 82], [0; 3]),
+        // The preset fetches before each higher weight, and reviews the texts and the logs.
+        ("one rollout", [43, 29, 82], [0; 3]),
         ("restart", [6, 0, 20], [3, 0, 0]),
     ];
     assert_within(costs_with_deployments, limits);
