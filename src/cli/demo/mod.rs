@@ -145,8 +145,8 @@ fn hold(directory: &DemoDirectory, screen: &mut Screen<'_>) -> Result<(), Failur
     print("\n  Nothing proves this edit broken, so users keep the stable version, and git is unchanged:\n")?;
     screen.review()?;
     print("\n  You have intended that, so you approve it:\n")?;
-    screen.command(&["serin", "resume", AGENT.1])?;
-    serin(&directory.clone_directory(), &["resume", AGENT.1])?;
+    screen.command(&["serin", "resume", AGENT.1, "--yes"])?;
+    serin(&directory.clone_directory(), &["resume", AGENT.1, "--yes"])?;
     screen.header()?;
     watch_rollout(directory, screen, 3)
 }

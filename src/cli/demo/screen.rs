@@ -10,14 +10,12 @@ use crate::cli::common::rollout_row::{STEP_WIDTH, header};
 use crate::cli::demo::daemon::DemoDaemon;
 use crate::cli::demo::directory::DemoDirectory;
 use crate::cli::demo::git::git;
-use crate::cli::demo::snapshot::{AgentSnapshot, failed_answers};
+use crate::cli::demo::snapshot::{AgentSnapshot, failed_answers, review};
 use crate::cli::demo::tool::DemoTool;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::print_result;
 use serin_base::ids::AgentKey;
-use serin_base::object::ObjectKey;
 use serin_base::text::{shorten, without_controls};
-use serin_engine::status::details::StatusDetails;
 use serin_io::clock::{Clock, SystemClock};
 
 /// How often the cluster and the config branch are read. Shorter states are not printed.
@@ -73,9 +71,7 @@ impl<'a> Screen<'a> {
     }
 
     pub(super) fn review(&self) -> Result<(), Failure> {
-        let agent = self.daemon.cluster.live(&ObjectKey::agent(&self.agent));
-        let lines = agent.map(|agent| StatusDetails::read(&agent).review).unwrap_or_default();
-        lines.iter().try_for_each(|line| self.output(&format!("review: {line}")))
+        review(&self.daemon.cluster, &self.agent).iter().try_for_each(|line| self.output(&format!("review: {line}")))
     }
 
     pub(super) fn title(&self, text: &str) -> Result<(), Failure> {

@@ -33,9 +33,7 @@ impl AgentSnapshot {
         let Some(view) = view_of(cluster, agent, now) else { return Self::default() };
         let mut row = RolloutRow::new(cluster, &view);
         // All versions of the demo have the same image.
-        let recorded = cluster.live(&ObjectKey::agent_rollout(agent));
-        let state =
-            cluster.live(&ObjectKey::agent(agent)).and_then(|live| RolloutState::read(&live, recorded.as_deref()).ok());
+        let state = state_of(cluster, agent);
         let name = |pods: &mut VersionPods, deployment: &str| {
             if let Some(commit) = state.as_ref().and_then(|state| commit_of(cluster, agent, deployment, state)) {
                 pods.version = format!("{:.7}", commit.as_str());
@@ -65,6 +63,16 @@ fn commit_of(
     let digest = live.annotation(VERSION_ANNOTATION)?;
     let candidate = state.candidates().map(|(_, candidate)| candidate).find(|it| it.digest.as_str() == digest)?;
     Some(candidate.commit.as_ref()?.hash.clone())
+}
+
+fn state_of(cluster: &SimulatedCluster, agent: &AgentKey) -> Option<RolloutState> {
+    let recorded = cluster.live(&ObjectKey::agent_rollout(agent));
+    RolloutState::read(&*cluster.live(&ObjectKey::agent(agent))?, recorded.as_deref()).ok()
+}
+
+/// The lines of the review of the current rollout.
+pub(super) fn review(cluster: &SimulatedCluster, agent: &AgentKey) -> Vec<String> {
+    state_of(cluster, agent).and_then(|state| Some(state.review_of(state.rollout()?, agent))).unwrap_or_default()
 }
 
 /// The answers to the first failed case of the last rollout.

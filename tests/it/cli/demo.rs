@@ -99,7 +99,7 @@ fn the_demo_rejects_promotes_and_holds_edits_of_a_prompt() {
         git(&repository, &["log", "--format=%an: %s", "main"]),
         "Serin: roll back quickstart/support-agent to the previous ConfigMap prompt\n\
          You: sell more\n\
-         You: resume quickstart/support-agent\n\
+         You: resume the rollout of quickstart/support-agent at step 2 of 5\n\
          You: stop citing policies\n\
          You: answer briefly\n\
          Serin: roll back quickstart/support-agent to the previous ConfigMap prompt\n\
@@ -226,7 +226,7 @@ async fn an_earlier_demo_is_replaced_and_a_running_demo_accepts_pushes() {
     fs::write(directory.join(".serin-demo"), "").expect("a file");
     fs::write(directory.join("clone/left-over.yaml"), "a: b\n").expect("a file");
     let mut running = RunningDemo::start(dir.path(), &["--dir", "here", "--keep-running"]);
-    for chapter in ["1. A prompt", "2. A harmless", "3. An edit", "Press Ctrl-C to stop."] {
+    for chapter in ["1. A strict rule", "2. A harmless", "3. An edit", "4. An edit", "Press Ctrl-C to stop."] {
         running.prints(chapter).await;
     }
     let output = running.output();
@@ -234,7 +234,7 @@ async fn an_earlier_demo_is_replaced_and_a_running_demo_accepts_pushes() {
         output.rsplit_once("http://127.0.0.1:").and_then(|(_, rest)| rest.split_once('/')).expect("an address");
     let rollouts =
         crate::ui::get_json(port.parse::<u16>().expect("a port"), "/api/agents/quickstart/support-agent/rollouts");
-    assert_eq!(rollouts.as_array().map(Vec::len), Some(3), "{rollouts}");
+    assert_eq!(rollouts.as_array().map(Vec::len), Some(4), "{rollouts}");
     let port = port.parse::<u16>().expect("a port");
     crate::ui::until_page(port, "/agents/quickstart/support-agent", "upsell.</ins>").await;
     let page = crate::ui::until_page(port, "/agents/quickstart/support-agent", "<code>serin retry ").await;
