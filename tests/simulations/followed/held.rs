@@ -5,6 +5,7 @@ use super::outside::{OutsideFault, Surroundings, write_key};
 use super::*;
 use crate::telling::Inbox;
 use serin_controller::notification::NotificationFilter;
+use serin_io::clock::Clock as _;
 
 const PROMOTED: [&str; 2] = ["2 bot:2.0.0 brief", "none"];
 
@@ -57,8 +58,13 @@ fn a_good_release_is_held_during_an_outside_fault_and_goes_live_when_it_ends() {
         let is_told = inbox.attempts.lock().iter().any(|(told, _)| told.detail.contains("held: "));
         assert!(is_told, "{fault:?}");
 
-        // The deadline counts from the failure of the control, which takes up to three minutes.
-        outside.run_for(&mut test, 480);
+        // The deadline counts from the start of the hold. A control can take minutes to fail.
+        let recorded = test.live(Kind::AGENT_ROLLOUT, "agent").unwrap();
+        let since: jiff::Timestamp = recorded.text("/status/pods/hold/since").unwrap().parse().unwrap();
+        let left = 600 - test.clock.now().duration_since(since).as_secs();
+        outside.run_for(&mut test, left - 10);
+        test.assert_status(AgentHealth::Progressing, words);
+        outside.run_for(&mut test, 20);
         test.assert_status(AgentHealth::Degraded, words);
         test.assert_result(&commit, "Pending(\"held: ");
 
