@@ -101,7 +101,8 @@ fn agents_with_a_deployment_cost_the_same_however_many_share_their_namespace() {
         ("one change", [5, 2, 37], [0; 3]),
         // The preset fetches before each higher weight, and reviews the texts and the logs.
         ("one rollout", [43, 29, 82], [0; 3]),
-        ("restart", [6, 0, 20], [3, 0, 0]),
+        // Early in a step, the logs are read every 10 seconds.
+        ("restart", [6, 0, 20], [8, 0, 0]),
     ];
     assert_within(costs_with_deployments, limits);
 }

@@ -42,6 +42,9 @@ const MIN_SPAN: SignedDuration = SignedDuration::from_secs(30);
 /// Without stable beside it, only an error that keeps coming back counts.
 const MIN_MINUTES: u32 = 3;
 
+/// A short step needs frequent reads, but a pause can last for days.
+const EARLY_IN_STEP: SignedDuration = SignedDuration::from_mins(5);
+
 const WATCH_TIME: SignedDuration = SignedDuration::from_mins(30);
 
 #[derive(Clone, Copy)]
@@ -59,10 +62,11 @@ impl LogPeriod {
         MeasurementTarget { rollout: rollout.clone(), metric: metric.to_owned(), run: None }
     }
 
-    fn interval(self) -> SignedDuration {
-        match self {
-            Self::Traffic => SignedDuration::from_secs(10),
-            Self::AfterPromotion => SignedDuration::from_mins(1),
+    fn interval(self, agent: &AgentContext<'_>) -> SignedDuration {
+        let step_start = agent.state.active.as_ref().map(|it| it.completed_at.last().copied().unwrap_or(it.started_at));
+        match (self, step_start) {
+            (Self::Traffic, Some(start)) if agent.now < after(start, EARLY_IN_STEP) => SignedDuration::from_secs(10),
+            _ => SignedDuration::from_mins(1),
         }
     }
 
@@ -80,7 +84,7 @@ impl LogPeriod {
         let quantity = MeasuredQuantity::Logs(Box::new(logs));
         let request = MeasurementRequest { target: self.target(rollout), repeats, quantity };
         // If the clock was set back, the next read is due.
-        match repeats.filter(|at| *at <= agent.now).map(|at| after(at, self.interval())) {
+        match repeats.filter(|at| *at <= agent.now).map(|at| after(at, self.interval(agent))) {
             Some(due) if due > agent.now => next.upcoming.push(UpcomingMeasurement { due, request }),
             Some(_) | None => next.measurements.push(request),
         }
