@@ -330,3 +330,11 @@
     kind: scenario
     old: '\(absent\)'
     new: 'status: step \d+: [^:]*: held: .*'
+  - why: A read of the logs wakes an agent that backs off after an outage of the API server.
+    unnoticed: The rollout goes on a few seconds earlier.
+    kind: scenario
+    input: recombined followed
+    place: '^at 0:04:03 and 0:03:53$'
+    old: &first_pod 'available pods: stable 3 x .*, candidate 1 x .*'
+    new: *first_pod
+    diverges: true
