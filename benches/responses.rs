@@ -1,4 +1,4 @@
-//! Counts the releases that `compareResponses` holds or rejects, beside the same cases with only `confirm`.
+//! Counts the releases that `compareResponses` stops, beside the same cases with only `confirm`.
 //!
 //! The agent is scripted, and varies in each part of its responses. So this measures Serin's
 //! statistics and not a model.

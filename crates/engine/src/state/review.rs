@@ -13,7 +13,7 @@ use serin_base::ids::{AgentKey, Digest, RolloutId};
 use serin_base::text::inert;
 use serin_measurement::review::{Figure, FigureChange};
 
-/// `status.pods.review` of an AgentRollout. If it has findings, it lasts until the next rollout starts.
+/// `status.pods.review` of an AgentRollout. With findings, it lasts until the next rollout starts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ReleaseReview {
