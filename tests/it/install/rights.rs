@@ -47,8 +47,8 @@ const UNOBSERVED: [(&str, &str, &str); 10] = [
 ];
 
 /// The resources that Serin reads by name only.
-const NEVER_WATCHED: [&str; 5] =
-    ["namespaces", "persistentvolumeclaims", "applications", "helmreleases", "kustomizations"];
+const NEVER_WATCHED: [&str; 6] =
+    ["pods/log", "namespaces", "persistentvolumeclaims", "applications", "helmreleases", "kustomizations"];
 
 /// The resources around a Deployment that Serin never reads by name.
 const ONLY_WATCHED: [&str; 11] = [
