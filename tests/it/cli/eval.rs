@@ -404,7 +404,7 @@ fn check_and_eval_say_what_becomes_of_recorded_conversations() {
     let (directory, (_agent, url)) = (tempfile::tempdir().unwrap(), saying("Fine"));
     let message = |role: &str| json!({"role": role, "content": format!("private text of the {role}")});
     let asked = json!({"messages": [message("user"), message("assistant"), message("user")]});
-    let action = json!({"messages": [message("user"), message("tool")]});
+    let action = json!({"messages": [{"role": "user", "content": "private action"}, message("tool")]});
     let checked = json!({"turns": [{"message": "Hi", "assert": [{"type": "contains", "value": "Fine"}]}]});
     let conversation = json!({
         "protocol": "http", "path": "/v1/chat/completions", "http": {"body": {"q": "{{message}}"}}, "confirm": true,

@@ -7,6 +7,7 @@ use std::sync::LazyLock;
 use regex::Regex;
 use serde_json::{Value, json};
 
+use super::logged_answers::LoggedAnswer;
 use super::messages::Recording;
 use super::{file_text, has_ending, without_byte_order_mark};
 use crate::syntax::{CheckRule, Content, Diagnostic, Node, Position, parse_yaml_1_2};
@@ -27,6 +28,7 @@ static TEST_KEY: LazyLock<Regex> =
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum SkipReason {
     ToolCall,
+    NoAnswer,
     Attachment,
     NoText,
     TooLong,
@@ -37,6 +39,7 @@ impl SkipReason {
     fn why(self) -> String {
         match self {
             Self::ToolCall => "the last answer called a tool".to_owned(),
+            Self::NoAnswer => "the record has no answer, so the question may call a tool".to_owned(),
             Self::Attachment => "the user sent more than text".to_owned(),
             Self::NoText => "a message of the user is missing or empty".to_owned(),
             Self::TooLong => format!("a message has more than {} KiB", MAX_TEXT_BYTES / 1024),
@@ -46,7 +49,8 @@ impl SkipReason {
 
     fn hint(self) -> &'static str {
         match self {
-            Self::ToolCall => "if the tool is safe to call again, remove what follows the last message of the user",
+            Self::ToolCall => "if the tool is safe to call again, move the question to a .txt file",
+            Self::NoAnswer => "export the answers too, or set `confirm` in a line that is safe to send",
             Self::Attachment | Self::NoText => "write the user's text in `content`",
             Self::TooLong => "shorten the message",
             Self::Duplicate => "remove the line",
@@ -70,7 +74,8 @@ impl<'a> LineFile<'a> {
         let mut file = Self { key, tests: Vec::new(), questions: BTreeSet::new(), skipped: BTreeMap::new() };
         let is_text = has_ending(key, &[".txt"]);
         let read = if has_ending(key, &[".jsonl"]) || is_text && starts_with_recording(text) {
-            filled_lines(text).try_for_each(|(at, line)| file.add_json(at, line))
+            let actions = questions_with_calls(text);
+            filled_lines(text).try_for_each(|(at, line)| file.add_json(at, line, &actions))
         } else if is_text && !is_yaml(config_map, text) {
             // A carriage return alone also ends a line in some editors.
             let text = text.replace("\r\n", "\n").replace('\r', "\n");
@@ -110,7 +115,7 @@ impl<'a> LineFile<'a> {
         self.add_question(at, json!({}), &question)
     }
 
-    fn add_json(&mut self, at: Position, line: &str) -> Result<(), Diagnostic> {
+    fn add_json(&mut self, at: Position, line: &str, actions: &BTreeSet<String>) -> Result<(), Diagnostic> {
         let hint = "write each object on one line, as `jq -c` does";
         let value: Value =
             serde_json::from_str(line).map_err(|_| error(at, "the line is not valid JSON").hint(hint))?;
@@ -119,8 +124,11 @@ impl<'a> LineFile<'a> {
             return Ok(());
         };
         let test = Value::from_iter(OWN_FIELDS.into_iter().filter_map(|name| Some((name, value.get(name)?.clone()))));
-        let recording = Recording::read(messages).map_err(|invalid| error(at, invalid.why).hint(invalid.hint))?;
-        match last_question(recording) {
+        let mut recording = Recording::read(messages).map_err(|invalid| error(at, invalid.why).hint(invalid.hint))?;
+        for turn in &mut recording.turns {
+            turn.has_called_tool |= actions.contains(&turn.message);
+        }
+        match last_question(recording, &value) {
             Ok(question) => self.add_question(at, test, &question),
             Err(reason) => self.skip(at, &test, reason),
         }
@@ -157,12 +165,35 @@ impl<'a> LineFile<'a> {
     }
 }
 
-/// The last message of the user, with the turns before it.
-fn last_question(recording: Recording) -> Result<UserQuestion, SkipReason> {
+/// The messages of users that have called a tool in any line. A log has several lines for each.
+fn questions_with_calls(text: &str) -> BTreeSet<String> {
+    let of_line = |(_, line)| {
+        let record: Value = serde_json::from_str(line).ok()?;
+        let mut turns = Recording::read(&record["messages"]).ok()?.turns;
+        turns.last_mut()?.has_called_tool |= logged_answer(&record) == Some(LoggedAnswer::ToolCall);
+        Some(turns.into_iter().filter(|turn| turn.has_called_tool).map(|turn| turn.message))
+    };
+    filled_lines(text).filter_map(of_line).flatten().collect()
+}
+
+/// What the fields that an export has added show. `None`: the `record` has none.
+fn logged_answer(record: &Value) -> Option<LoggedAnswer> {
+    let added =
+        record.as_object()?.iter().filter(|(name, _)| *name != "messages" && !OWN_FIELDS.contains(&name.as_str()));
+    added.map(|(_, field)| LoggedAnswer::in_value(field)).max()
+}
+
+/// The last message of the user in a `record`, with the turns before it.
+fn last_question(recording: Recording, record: &Value) -> Result<UserQuestion, SkipReason> {
     let mut history = recording.turns;
     let last = history.pop().ok_or(SkipReason::NoText)?;
     if last.has_called_tool {
         return Err(SkipReason::ToolCall);
+    }
+    // A person who has added one of Serin's fields has read the question.
+    let is_chosen = OWN_FIELDS.iter().any(|name| record.get(name).is_some());
+    if last.answer.is_empty() && !is_chosen && logged_answer(record) == Some(LoggedAnswer::Missing) {
+        return Err(SkipReason::NoAnswer);
     }
     if recording.has_attachment {
         return Err(SkipReason::Attachment);

@@ -84,8 +84,7 @@ impl Recording {
         let Some(turn) = self.turns.last_mut() else { return };
         append(&mut turn.answer, &content.text);
         append(&mut turn.answer, message["refusal"].as_str().unwrap_or_default());
-        turn.has_called_tool |=
-            content.has_tool_part || has_call(&message["tool_calls"]) || has_call(&message["function_call"]);
+        turn.has_called_tool |= content.has_tool_part || has_tool_call(message);
     }
 
     /// The agent runs its own tools, so the history has neither calls nor their results.
@@ -116,6 +115,17 @@ impl MessageContent {
             _ => self.has_other_part = true,
         }
     }
+}
+
+/// Whether an `object` is a message with calls, or a call in the Responses API or in Anthropic's.
+pub(super) fn has_tool_call(object: &Value) -> bool {
+    let is_call = object["type"].as_str().is_some_and(|kind| kind.ends_with("_call") || kind.ends_with("tool_use"));
+    is_call || has_call(&object["tool_calls"]) || has_call(&object["function_call"])
+}
+
+/// Whether an `object` is a message of the assistant that has a text.
+pub(super) fn has_answer_text(object: &Value) -> bool {
+    object["role"] == "assistant" && MessageContent::read(&object["content"]).is_some_and(|it| !it.text.is_empty())
 }
 
 /// Exports write "no call" as null or as an empty value, and some write calls as a JSON string.

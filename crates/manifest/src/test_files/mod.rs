@@ -4,6 +4,7 @@
 pub(crate) mod cases;
 pub(crate) mod csv_tests;
 mod lines;
+mod logged_answers;
 mod messages;
 pub(crate) mod unquoted;
 

@@ -141,7 +141,7 @@ fn lines_that_cannot_be_asked_are_skipped_with_a_note() {
         answered(json!({"role": "assistant", "function_call": {"name": "refund"}})),
         answered(json!({"role": "assistant", "content": [{"type": "tool_use"}]})),
         answered(json!({"role": "user", "content": [{"type": "tool_result"}]})),
-        answered(json!({"role": "user", "content": [{"type": "image_url"}]})),
+        json!({"messages": [{"role": "user", "content": [{"text": "See this"}, {"type": "image_url"}]}]}),
         chat(&["system: a"]),
         chat(&["user: a", "assistant: b", "user:  "]),
         chat(&[&format!("user: {}", "a".repeat(17_000))]),
@@ -155,6 +155,36 @@ fn lines_that_cannot_be_asked_are_skipped_with_a_note() {
             "r.jsonl: skipping lines 10, 11, because a message of the user is missing or empty",
             "r.jsonl: skipping line 12, because a message has more than 16 KiB",
             "r.jsonl: skipping line 2, because an earlier line asks the same",
+        ]
+    );
+}
+
+#[test]
+fn a_log_of_model_calls_gives_only_questions_that_got_a_text() {
+    let logged = |messages: &[&str], response: Value| with(chat(messages), "response", response);
+    let reply = |message: Value| json!({"choices": [{"message": message}]});
+    let text = || reply(json!({"role": "assistant", "content": "Yes.", "tool_calls": null, "function_call": null}));
+    let call =
+        reply(json!({"role": "assistant", "content": "I will.", "tool_calls": [{"function": {"name": "cancel"}}]}));
+    let files = Files::recorded(&[
+        logged(&["user: Boots?"], text()),
+        logged(&["user: Socks?"], json!({"role": "assistant", "content": [{"type": "text", "text": "Yes."}]})),
+        logged(&["user: Cancel 1"], call.clone()),
+        logged(&["user: Cancel 2"], call.to_string().into()),
+        logged(&["user: Cancel 3"], json!({"role": "assistant", "content": [{"type": "tool_use"}]})),
+        // A router has answered this one, and the agent's call is in the next line.
+        logged(&["user: Cancel 4"], text()),
+        logged(&["user: Cancel 4", "tool: done"], text()),
+        logged(&["user: a chunk"], json!({"data": [{"embedding": [0.5]}]})),
+        logged(&["user: Cancel 5"], Value::Null),
+        with(logged(&["user: Laces?"], Value::Null), "confirm", true.into()),
+    ]);
+    assert_eq!(files.cases(), ["r.jsonl:1 Boots? (once)", "r.jsonl:2 Socks? (once)", "r.jsonl:10 Laces?"]);
+    assert_eq!(
+        files.notes(),
+        [
+            "r.jsonl: skipping lines 3, 4, 5, 6, 7, because the last answer called a tool",
+            "r.jsonl: skipping lines 8, 9, because the record has no answer, so the question may call a tool",
         ]
     );
 }
