@@ -10,9 +10,10 @@ use serin_api::analysis::conversation::{Answer, Judgement, REASONING_TAGS};
 /// No context is so small that a server keeps fewer tokens. A gateway can report a made-up count.
 const FEWEST_KEPT_TOKENS: u64 = 240;
 
-/// Some gateways leave the cached tokens out of `prompt_tokens`.
-const PROMPT_COUNTS: [&str; 4] = [
+/// Anthropic leaves the cached tokens out of `input_tokens`, and some gateways of `prompt_tokens`.
+const PROMPT_COUNTS: [&str; 5] = [
     "/prompt_tokens",
+    "/input_tokens",
     "/cache_read_input_tokens",
     "/cache_creation_input_tokens",
     "/prompt_tokens_details/cached_tokens",

@@ -108,7 +108,9 @@ async fn the_limit_on_tokens_is_sent_in_a_form_that_works() {
 #[tokio::test]
 async fn a_limit_that_exceeds_the_context_is_dropped() {
     let of_context = json_response("400 Bad Request", &json!({"error": {"code": "context_length_exceeded"}}));
-    for refusal in [of_context, json_response("413 Content Too Large", &json!({}))] {
+    let message = "Request too large for gpt-4o on tokens per min (TPM): Limit 30000, Requested 33000.";
+    let of_account = json_response("429 Too Many Requests", &json!({"error": {"message": message, "type": "tokens"}}));
+    for refusal in [of_context, of_account, json_response("413 Content Too Large", &json!({}))] {
         let judge = judge(vec![refusal]).await;
         judged("a", &judge, &json!({"defaults": {"maxTokens": 8192}})).await.measure().await.unwrap();
         assert!(body(&judge.requests()[1])["max_tokens"].is_null());
@@ -117,7 +119,11 @@ async fn a_limit_that_exceeds_the_context_is_dropped() {
 
 #[tokio::test]
 async fn cached_tokens_count_as_read() {
-    let usage = json!({"prompt_tokens": 300, "cache_read_input_tokens": 900});
-    let reply = json_response("200 OK", &json!({"choices": [{"message": {"content": PASS}}], "usage": usage}));
-    judged(&"word ".repeat(450), &TestServer::always(reply).await, &json!({})).await.measure().await.unwrap();
+    for usage in [
+        json!({"prompt_tokens": 300, "cache_read_input_tokens": 900}),
+        json!({"input_tokens": 900, "cache_read_input_tokens": 300}),
+    ] {
+        let reply = json_response("200 OK", &json!({"choices": [{"message": {"content": PASS}}], "usage": usage}));
+        judged(&"word ".repeat(450), &TestServer::always(reply).await, &json!({})).await.measure().await.unwrap();
+    }
 }
