@@ -31,6 +31,8 @@ pub(super) fn is_hit_in_headers(headers: &HeaderMap) -> bool {
         match name.as_str() {
             LITELLM_KEY => !value.is_empty(),
             "x-cache-hit" => value == "true",
+            // RFC 9211 has the parameter `hit`, and free text in others.
+            STATUS_SUFFIX => value.split([',', ';']).any(|parameter| ["hit", "hit=?1"].contains(&parameter.trim())),
             name => says_hit && (HIT_HEADERS.contains(&name) || name.ends_with(STATUS_SUFFIX)),
         }
     })
@@ -53,6 +55,9 @@ mod tests {
             ("x-portkey-cache-status", "SEMANTIC HIT", true),
             ("cache-status", "Edge; hit; ttl=30", true),
             ("cache-status", "Whitelist; fwd=miss", false),
+            ("cache-status", "Varnish; fwd=method; detail=hit-for-pass", false),
+            ("cache-status", "Origin; fwd=miss, Edge;hit=?1", true),
+            ("cache-status", "Edge; hit=?0", false),
             ("x-cache-hit", "false", false),
             ("x-prompt-cache", "hit", false),
         ] {

@@ -125,7 +125,8 @@ impl<'a> Line<'a> {
         let method = Method::try_from(template.method).map_err(|error| error.to_string())?;
         let mut request = self.endpoint.client.request(method, url);
         let mut boundary = None;
-        if headers.get(CONTENT_TYPE).is_some_and(|media_type| media_type == MULTIPART) {
+        let media_type = headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()?.split(';').next());
+        if media_type.is_some_and(|media_type| media_type.trim().eq_ignore_ascii_case(MULTIPART)) {
             // The header lacks the boundary, and does not fit a request without a form.
             headers.remove(CONTENT_TYPE);
             boundary = Some(Uuid::new_v4().to_string());

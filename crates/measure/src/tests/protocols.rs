@@ -292,6 +292,19 @@ async fn a_second_request_uses_the_ids_of_the_first_and_a_form_encodes_its_value
     assert!(server.requests()[2].ends_with("\r\nh=%5B%22Hi%22%5D&q=b%26c%3D%7B%7BrunId%7D%7D"));
 }
 
+#[tokio::test]
+async fn a_form_is_multipart_whatever_parameters_its_media_type_has() {
+    for media_type in ["multipart/form-data", "Multipart/Form-Data ; charset=utf-8"] {
+        let server = TestServer::start(None, |_| events("data: Hi\n\n")).await;
+        let fields = format!(
+            "protocol: http, http: {{form: {{q: '{{{{message}}}}'}}, headers: {{content-type: '{media_type}'}}}}"
+        );
+        assert_eq!(failure(&server, &fields, &equals("a", "Hi")).await, Ok(None));
+        let request = &server.requests()[0];
+        assert!(request.contains("; boundary=") && request.contains("name=\"q\""), "{request}");
+    }
+}
+
 #[test]
 fn settings_that_cannot_work_together_are_refused() {
     for (http, others, why) in [
