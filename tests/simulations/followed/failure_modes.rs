@@ -120,6 +120,12 @@ fn a_template_or_service_that_serin_must_not_run_is_refused_and_stable_stays() {
         (Kind::DEPLOYMENT, pod(json!({"hostNetwork": true})), "spec.template.spec.hostNetwork"),
         (
             Kind::DEPLOYMENT,
+            pod(json!({"containers": [{"name": "bot", "image": "bot:2.0.0", "hostCgroupNamespace": true,
+                "ports": [{"name": "http", "containerPort": 8000}]}]})),
+            "containers[0].hostCgroupNamespace",
+        ),
+        (
+            Kind::DEPLOYMENT,
             pod(json!({"serviceAccountName": "admin"})),
             "ServiceAccount \"admin\" is not allowed for this source",
         ),

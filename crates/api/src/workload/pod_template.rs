@@ -77,6 +77,7 @@ pub fn rights_on_node(template: &Value) -> Vec<(String, &'static str)> {
     }
     for (path, owner) in containers(template).chain([("spec".to_owned(), pod)]) {
         let (context, field) = (&owner["securityContext"], |name: &str| format!("{path}.securityContext.{name}"));
+        refuse(owner["hostCgroupNamespace"] == true, format!("{path}.hostCgroupNamespace"), PRIVILEGED);
         refuse(context["privileged"] == true, field("privileged"), PRIVILEGED);
         refuse(context["procMount"] == "Unmasked", field("procMount"), PRIVILEGED);
         refuse(context["windowsOptions"]["hostProcess"] == true, field("windowsOptions.hostProcess"), PRIVILEGED);
