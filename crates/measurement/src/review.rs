@@ -21,7 +21,7 @@ const ONE_CASE: f64 = 0.75;
 /// Tokens or characters. The size of a very short answer says nothing.
 const FEW_WORDS: f64 = 30.0;
 
-/// Bytes. They add little to a prompt.
+/// In bytes. A smaller change of the results of tools hardly changes the size of the prompt.
 const FEW_SENTENCES: f64 = 500.0;
 
 /// Something that Serin measures of both versions.
@@ -64,7 +64,7 @@ pub struct LoggedKind {
 
 impl LoggedKind {
     /// How the name of a status begins.
-    pub const STATUS: &str = "HTTP status";
+    pub const STATUS_PREFIX: &str = "HTTP status";
 }
 
 /// The way in which a figure has moved from stable to the candidate.
@@ -127,7 +127,7 @@ impl Figure {
     fn vagueness(&self) -> u8 {
         match self {
             Self::LogError(LoggedKind { name: None, .. }) => 3,
-            Self::LogError(LoggedKind { name: Some(name), .. }) if name.starts_with(LoggedKind::STATUS) => 2,
+            Self::LogError(LoggedKind { name: Some(name), .. }) if name.starts_with(LoggedKind::STATUS_PREFIX) => 2,
             Self::LogError(_) => 1,
             _ => 0,
         }

@@ -109,7 +109,8 @@ fn an_emptied_text_is_held_before_any_traffic_until_a_person_approves_it() {
         let mut test = with_emptied_prompt(steps, rendered);
         let line = "review: the key PROMPT of ConfigMap prompt is empty (stable: 24 characters)";
         let held = format!("{:?}", test.result_of_live_release());
-        assert!(held.starts_with("Held(") && held.contains(line) && held.contains("run `serin resume`"), "{held}");
+        assert!(held.starts_with("Held(\"held for review: the key PROMPT of ConfigMap prompt is empty"), "{held}");
+        assert!(held.contains(line) && held.contains("run `serin resume`"), "{held}");
         test.approve_review();
         test.run_for(400);
         let live = format!("{:?}", test.result_of_live_release());

@@ -54,6 +54,10 @@ impl ReleaseReview {
         Self { rollout, version, changes: Vec::new(), open: None, has_texts: false, logs: LogRecord::default() }
     }
 
+    pub(crate) fn has_findings(&self) -> bool {
+        !self.changes.is_empty() || self.logs.unread.is_some() || self.logs.alert.is_some()
+    }
+
     pub(crate) fn lines(&self, agent: &AgentKey) -> Vec<String> {
         let mut lines = Vec::from_iter(self.changes.iter().map(|change| inert(&change.to_string())));
         if self.changes.iter().any(|change| change.is_large() && matches!(change.figure, Figure::LogError(_))) {
@@ -83,8 +87,9 @@ impl RolloutState {
 
     /// The promotion after which the logs have raised the [`Self::alert`].
     pub fn suspected_promotion(&self) -> Option<&RolloutResult> {
-        let review = self.pods.running.review.as_ref().filter(|review| review.logs.alert.as_deref() == self.alert())?;
-        self.last_result.as_ref().filter(|result| result.rollout == review.rollout && review.logs.alert.is_some())
+        let review = self.pods.running.review.as_ref()?;
+        let is_from_logs = review.logs.alert.as_deref()? == self.alert()?;
+        self.last_result.as_ref().filter(|result| is_from_logs && result.rollout == review.rollout)
     }
 
     /// Why the release that users already get may have a fault.

@@ -165,7 +165,7 @@ impl<'a> LineFile<'a> {
     }
 }
 
-/// The messages of users that have called a tool in any line. A log has several lines for each.
+/// The questions that led to a tool call in any line. A log can have several lines for a question.
 fn questions_with_calls(text: &str) -> BTreeSet<String> {
     let of_line = |(_, line)| {
         let record: Value = serde_json::from_str(line).ok()?;
@@ -176,7 +176,7 @@ fn questions_with_calls(text: &str) -> BTreeSet<String> {
     filled_lines(text).filter_map(of_line).flatten().collect()
 }
 
-/// What the fields that an export has added show. `None`: the `record` has none.
+/// The answer in the fields that an export adds to a `record`. `None`: it has no such fields.
 fn logged_answer(record: &Value) -> Option<LoggedAnswer> {
     let added =
         record.as_object()?.iter().filter(|(name, _)| *name != "messages" && !OWN_FIELDS.contains(&name.as_str()));

@@ -19,7 +19,7 @@ const LITELLM_KEY: &str = "x-litellm-cache-key";
 /// `x-prompt-cache` is about another cache, which leaves answers independent.
 const HIT_HEADERS: [&str; 3] = ["x-cache", "x-proxy-cache", "helicone-cache"];
 
-/// RFC 9211, Kong, APISIX, Cloudflare, Portkey and OpenRouter.
+/// The header of RFC 9211. Kong, APISIX, Cloudflare, Portkey and OpenRouter add a prefix to it.
 const STATUS_SUFFIX: &str = "cache-status";
 
 const HIT_FIELDS: [&str; 2] = ["cached", "cache_hit"];

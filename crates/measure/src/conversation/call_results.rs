@@ -32,7 +32,7 @@ pub(super) struct CallResults {
     /// The name of each call, by its ID.
     names: BTreeMap<String, String>,
     failures: BTreeSet<CallKey>,
-    /// With the bytes of each result.
+    /// The size of each successful result, in bytes.
     successes: BTreeMap<CallKey, usize>,
 }
 

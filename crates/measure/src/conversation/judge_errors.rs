@@ -64,7 +64,8 @@ impl VendorError {
     pub(super) fn may_pass(&self) -> bool {
         let is_busy = matches!(self.status, StatusCode::TOO_MANY_REQUESTS | StatusCode::REQUEST_TIMEOUT);
         let asks_for_retry = self.status == StatusCode::PAYMENT_REQUIRED && self.retry_after.is_some();
-        asks_for_retry || (is_busy || self.status.is_server_error()) && !self.lacks_credit() && !self.exceeds_account()
+        asks_for_retry
+            || (is_busy || self.status.is_server_error()) && !self.lacks_credit() && !self.exceeds_token_rate()
     }
 
     /// Whether another form of the request may be accepted.
@@ -87,7 +88,7 @@ impl VendorError {
             _ if self.advice().is_some() => CaseErrorCause::Other,
             _ if self.error["code"] == "context_length_exceeded" => CaseErrorCause::Length,
             413 => CaseErrorCause::Length,
-            _ if self.exceeds_account() => CaseErrorCause::Length,
+            _ if self.exceeds_token_rate() => CaseErrorCause::Length,
             400 | 422 if self.has_any(&LENGTH_WORDS) => CaseErrorCause::Length,
             // The moderation of a gateway such as OpenRouter responds with 403.
             400 | 403 | 422 | 451 => CaseErrorCause::Refusal,
@@ -124,7 +125,7 @@ impl VendorError {
     }
 
     /// Whether one request, with its `max_tokens`, exceeds the tokens per minute of the account.
-    fn exceeds_account(&self) -> bool {
+    fn exceeds_token_rate(&self) -> bool {
         self.status == StatusCode::TOO_MANY_REQUESTS && self.has_any(&["request too large"])
     }
 

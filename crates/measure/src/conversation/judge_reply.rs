@@ -10,7 +10,7 @@ use serin_api::analysis::conversation::{Answer, Judgement, REASONING_TAGS};
 /// No context is so small that a server keeps fewer tokens. A gateway can report a made-up count.
 const FEWEST_KEPT_TOKENS: u64 = 240;
 
-/// Anthropic leaves the cached tokens out of `input_tokens`, and some gateways of `prompt_tokens`.
+/// These add up to the size of the prompt. Anthropic and some gateways count cached tokens apart.
 const PROMPT_COUNTS: [&str; 5] = [
     "/prompt_tokens",
     "/input_tokens",

@@ -131,7 +131,7 @@ fn is_error_level(level: &str) -> bool {
 }
 
 fn of_status(status: u64) -> Option<LoggedKind> {
-    (500..600).contains(&status).then(|| named(&format!("{} {status}", LoggedKind::STATUS)))
+    (500..600).contains(&status).then(|| named(&format!("{} {status}", LoggedKind::STATUS_PREFIX)))
 }
 
 fn of_exception(name: &str, message: &str) -> LoggedKind {

@@ -43,12 +43,12 @@ pub(super) fn apply(
     outcome
 }
 
-/// Watches the logs. After a rollout and its watch, drops a review that has nothing to say, because
-/// the controller reads the pods of each agent with `status.pods`.
+/// Watches the logs, and removes a review without findings once the rollout and the watch are over.
+/// While an agent has `status.pods`, the controller keeps reading its pods.
 pub(super) fn follow_up(agent: &AgentContext<'_>, next: &mut Transition) {
     logs::watch(agent, next);
     if next.state.active.is_none() && logs::watched_promotion(agent, &next.state).is_none() {
-        next.state.pods.running.review.take_if(|it| it.logs.alert.is_none() && it.lines(&agent.key).is_empty());
+        next.state.pods.running.review.take_if(|review| !review.has_findings());
     }
 }
 
