@@ -2,6 +2,7 @@
 
 use std::fmt::Write as _;
 use std::fs;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use clap::ValueEnum;
@@ -14,7 +15,7 @@ use crate::cli::common::overlay::load_checkout;
 use crate::cli::common::paint::Paint;
 use crate::cli::exit::{ExitStatus, Failure, not_found};
 use crate::cli::output::{print_note, print_result, to_junit};
-use serin_base::encoding::{decode_lossy, text_of};
+use serin_base::encoding::{decode, decode_lossy, text_of};
 use serin_base::ids::TreePath;
 use serin_base::text::{counted, without_controls};
 use serin_controller::settings::{Environment, SourceOptions};
@@ -23,6 +24,11 @@ use serin_controller::simulation::scenario_file::Scenario;
 use serin_controller::simulation::{ScenarioResult, StateObserver};
 use serin_git::checkout::Checkout;
 use serin_git::working_tree::WorkingTree;
+use serin_io::files;
+use serin_manifest::DEFAULT_MAX_FILE_BYTES;
+
+/// Far more than the longest scenario writes.
+const MAX_TIMELINE_BYTES: usize = 64 << 20;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -56,6 +62,12 @@ pub(crate) enum TestFormat {
     Junit,
 }
 
+struct ScenarioFile {
+    name: TreePath,
+    place: PathBuf,
+    contents: Vec<u8>,
+}
+
 /// A scenario file and the result of its run.
 struct Tested {
     file: String,
@@ -83,21 +95,13 @@ pub(crate) fn run(args: &TestArgs, environment: &Environment) -> Result<ExitStat
     let paths = if args.paths.is_empty() { vec![here.clone()] } else { args.paths.clone() };
     let mut scenarios = Vec::new();
     for path in &paths {
-        for (name, place) in manifests_below(&here.join(path))? {
-            let contents =
-                fs::read(&place).map_err(|error| not_found(format!("cannot read {}: {error}", place.display())))?;
-            let text = decode_lossy(&contents);
-            if is_scenario(&text) {
-                scenarios.push((name, place, text.into_owned()));
-            }
-        }
+        scenarios.extend(scenarios_at(&here.join(path))?);
     }
     if scenarios.is_empty() {
         let message = "no scenarios found\n  hint: a scenario file begins with `apiVersion: serin.dev/v1alpha1` and `kind: Scenario`";
         return Err(not_found(message));
     }
-    let tested: Vec<Tested> =
-        scenarios.par_iter().map(|(name, place, text)| test(name.to_string(), place, text, args.update)).collect();
+    let tested: Vec<Tested> = scenarios.par_iter().map(|file| test(file, args.update)).collect();
     for Tested { file, warnings, .. } in &tested {
         warnings.iter().for_each(|warning| print_note(&format!("warning: {file}: {warning}")));
     }
@@ -108,8 +112,29 @@ pub(crate) fn run(args: &TestArgs, environment: &Environment) -> Result<ExitStat
     Ok(if tested.iter().any(|test| test.result.is_err()) { ExitStatus::Findings } else { ExitStatus::Ok })
 }
 
-fn test(file: String, place: &Path, text: &str, update: bool) -> Tested {
-    match timeline(place, text, None) {
+/// The scenarios at or below a path.
+fn scenarios_at(path: &Path) -> Result<Vec<ScenarioFile>, Failure> {
+    let mut scenarios = Vec::new();
+    for (name, place) in manifests_below(path)? {
+        match files::read(&place, DEFAULT_MAX_FILE_BYTES) {
+            Ok(contents) if is_scenario(&decode_lossy(&contents)) => {
+                scenarios.push(ScenarioFile { name, place, contents });
+            }
+            Ok(_) => {}
+            // A repository can have large files of any other kind.
+            Err(error) if error.kind() == ErrorKind::FileTooLarge && path.is_dir() => {
+                print_note(&format!("warning: skipping {name}: {error}"));
+            }
+            Err(error) => return Err(not_found(format!("cannot read {}: {error}", place.display()))),
+        }
+    }
+    Ok(scenarios)
+}
+
+fn test(ScenarioFile { name, place, contents }: &ScenarioFile, update: bool) -> Tested {
+    let file = name.to_string();
+    let text = decode(contents).map_err(|error| format!("{error}; save it as UTF-8"));
+    match text.and_then(|text| timeline(place, &text, None)) {
         Ok(ScenarioResult { timeline, warnings }) => {
             Tested { file, result: compare(place, timeline, update), warnings }
         }
@@ -128,7 +153,7 @@ fn compare(place: &Path, timeline: String, update: bool) -> Result<(), TestFailu
         return fs::write(&expected_in, timeline).map_err(failed);
     }
     // On Windows, git can change the line endings.
-    let expected = text_of(fs::read(&expected_in)).unwrap_or_default().replace("\r\n", "\n");
+    let expected = text_of(files::read(&expected_in, MAX_TIMELINE_BYTES)).unwrap_or_default().replace("\r\n", "\n");
     if timeline == expected {
         return Ok(());
     }
@@ -169,14 +194,14 @@ pub fn timeline(place: &Path, text: &str, observer: Option<StateObserver>) -> Re
         let files = builds().flat_map(|build| build.inputs()).map(|(path, text)| (path.clone(), text.to_vec()));
         return scenario.run_in(&options.root, files.collect(), observer).map_err(|error| error.to_string());
     }
-    let files = manifests_below(&root).map_err(|failure| failure.text().to_owned())?;
+    let places = manifests_below(&root).map_err(|failure| failure.text().to_owned())?;
     let manifest = |place: PathBuf| {
         let name = place.strip_prefix(&root).unwrap_or(&place).to_string_lossy().into_owned();
-        fs::read(&place)
+        files::read(&place, DEFAULT_MAX_FILE_BYTES)
             .map(|text| (TreePath::new(name), text))
             .map_err(|error| format!("{}: {error}", place.display()))
     };
-    let manifests = files.into_values().map(manifest).collect::<Result<_, _>>()?;
+    let manifests = places.into_values().map(manifest).collect::<Result<_, _>>()?;
     scenario.run_in(&TreePath::new(""), manifests, observer).map_err(|error| error.to_string())
 }
 

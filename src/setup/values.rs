@@ -16,6 +16,8 @@ use serin_base::object::{Kind, items};
 use serin_controller::settings::{parse_kind_rule, plain_http_server};
 use serin_git::checkout::MAIN_BRANCH;
 use serin_git::{RepoAddress, is_same_repository};
+use serin_io::files;
+use serin_manifest::DEFAULT_MAX_FILE_BYTES;
 use serin_manifest::decision::edit::{edit_document, read_documents};
 use serin_manifest::kind_name;
 use serin_manifest::rules::{ALL_NAMESPACES, Rules};
@@ -60,8 +62,8 @@ impl SerinValues {
                 "settings": {"clusterName": "prod", "sources": []},
             })));
         };
-        let text =
-            fs::read(file).map_err(|error| SetupError::NotFound(format!("cannot read {}: {error}", file.display())))?;
+        let text = files::read(file, DEFAULT_MAX_FILE_BYTES)
+            .map_err(|error| SetupError::NotFound(format!("cannot read {}: {error}", file.display())))?;
         let documents = read_documents(&TreePath::new(file.display().to_string()), &text)
             .map_err(|error| SetupError::Invalid(error.render()))?;
         let mut values = documents.into_iter().map(|document| document.into_value());

@@ -150,6 +150,11 @@ pub fn words_of(name: &str) -> Vec<String> {
     words.map(|word| word.strip_suffix('s').unwrap_or(word).to_owned()).collect()
 }
 
+/// A value of `Content-Type` in lower case, without its parameters.
+pub fn without_parameters(content_type: &str) -> String {
+    content_type.split(';').next().unwrap_or_default().trim().to_ascii_lowercase()
+}
+
 /// Whether the name of a key, a file or an object says that it holds a prompt.
 pub fn names_prompt(name: &str) -> bool {
     ["prompt", "instruction", "system_message"].iter().any(|word| name.to_lowercase().contains(word))

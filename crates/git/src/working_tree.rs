@@ -4,16 +4,16 @@
 //! they are tracked or named by the user. Paths start at the root of the repository, as in the
 //! messages of the daemon.
 
-use std::collections::BTreeMap;
-use std::fs::{self, FileType, Metadata};
-use std::io::{self, Read};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, Metadata};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use git2::{ErrorCode, Repository};
 
 use super::difference::MAX_DEPTH;
 use super::format::{has_unknown_format, in_known_format};
-use super::ignored_paths::IgnoredPaths;
+use super::ignored_paths::ignored_in;
 use super::objects::resolve_link;
 use serin_base::commit::SkippedEntry;
 use serin_base::ids::TreePath;
@@ -59,18 +59,18 @@ pub enum WorkingTreeError {
     },
 }
 
-/// Whether ignored files are listed.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Ignored {
-    Skip,
-    List,
+enum RepositoryKind {
+    None,
+    Readable,
+    /// libgit2 cannot open it.
+    OfUnknownFormat,
 }
 
 /// The working tree of a repository, or a directory without one.
 pub struct WorkingTree {
     root: PathBuf,
-    /// `None`: there is no repository.
-    ignored: Option<IgnoredPaths>,
+    repository: RepositoryKind,
     /// Whether a listing continues after an inner directory that cannot be read.
     skips_unreadable: bool,
 }
@@ -86,22 +86,23 @@ impl WorkingTree {
         if discovered.as_ref().is_err_and(has_unknown_format)
             && let Some(root) = here.ancestors().find(|directory| directory.join(".git").exists())
         {
-            let ignored = Some(IgnoredPaths::listed_by_git(root));
-            return Ok(Self { root: root.to_path_buf(), ignored, skips_unreadable: false });
+            let repository = RepositoryKind::OfUnknownFormat;
+            return Ok(Self { root: root.to_path_buf(), repository, skips_unreadable: false });
         }
         let repository = opened(&here, discovered)?.filter(|found| !found.is_bare());
         let root = repository.as_ref().and_then(Repository::workdir).map_or(here, canonical);
-        Ok(Self { root, ignored: repository.map(IgnoredPaths::Asked), skips_unreadable: false })
+        let repository = if repository.is_some() { RepositoryKind::Readable } else { RepositoryKind::None };
+        Ok(Self { root, repository, skips_unreadable: false })
     }
 
     /// Whether the directory is the root of a repository.
     pub fn is_repository(&self) -> bool {
-        self.ignored.is_some()
+        self.repository != RepositoryKind::None
     }
 
     /// Whether Serin can read only the files of the repository, and not its commits.
     pub fn has_unreadable_commits(&self) -> bool {
-        matches!(self.ignored, Some(IgnoredPaths::Listed(_)))
+        self.repository == RepositoryKind::OfUnknownFormat
     }
 
     /// The directory that paths start at.
@@ -123,9 +124,9 @@ impl WorkingTree {
             listing.files.insert(self.name(&place), place);
             Ok(())
         } else if metadata.is_dir() {
-            // The user named this directory, so its files are read although it is ignored.
-            let ignored = if self.is_left_out(&place, metadata.file_type()) { Ignored::List } else { Ignored::Skip };
-            self.descend(&place, ignored, 0, listing)
+            let is_in_repository = self.is_repository() && place.starts_with(&self.root);
+            let ignored = if is_in_repository { ignored_in(&place) } else { BTreeSet::new() };
+            self.descend(&place, &ignored, 0, listing)
         } else {
             Err(WorkingTreeError::Special { path: shown(path) })
         }
@@ -138,7 +139,7 @@ impl WorkingTree {
     fn descend(
         &self,
         directory: &Path,
-        ignored: Ignored,
+        ignored: &BTreeSet<PathBuf>,
         depth: usize,
         listing: &mut WorkingTreeFiles,
     ) -> Result<(), WorkingTreeError> {
@@ -149,8 +150,7 @@ impl WorkingTree {
         for entry in fs::read_dir(directory).map_err(failed)? {
             let entry = entry.map_err(failed)?;
             let (place, kind) = (entry.path(), entry.file_type().map_err(failed)?);
-            let is_left_out = ignored == Ignored::Skip && self.is_left_out(&place, kind);
-            if entry.file_name() == ".git" || is_left_out {
+            if entry.file_name() == ".git" || ignored.contains(&place) {
                 continue;
             }
             let name = self.name(&place);
@@ -170,12 +170,6 @@ impl WorkingTree {
             }
         }
         Ok(())
-    }
-
-    /// Whether git ignores the path and tracks no file there.
-    fn is_left_out(&self, place: &Path, kind: FileType) -> bool {
-        let (Some(ignored), Ok(inner)) = (&self.ignored, place.strip_prefix(&self.root)) else { return false };
-        ignored.contains(inner, kind)
     }
 
     /// The kind of a symbolic link.
@@ -244,16 +238,11 @@ fn not_opened(found: &Path, error: &git2::Error) -> WorkingTreeError {
 /// # Errors
 /// If the file cannot be read.
 pub fn read_file(path: &Path, limit: usize) -> Result<Option<Vec<u8>>, WorkingTreeError> {
-    let limit = u64::try_from(limit).unwrap_or(u64::MAX);
-    let failed = |source| WorkingTreeError::Read { path: shown(path), source };
-    let file = fs::File::open(path).map_err(failed)?;
-    // The read is limited as well, because the file may grow.
-    if file.metadata().map_err(failed)?.len() > limit {
-        return Ok(None);
+    match serin_io::files::read(path, limit) {
+        Ok(bytes) => Ok(Some(bytes)),
+        Err(error) if error.kind() == io::ErrorKind::FileTooLarge => Ok(None),
+        Err(source) => Err(WorkingTreeError::Read { path: shown(path), source }),
     }
-    let mut bytes = Vec::new();
-    file.take(limit.saturating_add(1)).read_to_end(&mut bytes).map_err(failed)?;
-    Ok(u64::try_from(bytes.len()).is_ok_and(|length| length <= limit).then_some(bytes))
 }
 
 fn metadata(path: &Path) -> Result<Metadata, WorkingTreeError> {

@@ -4,13 +4,14 @@ use std::error::Error;
 use std::io;
 use std::time::Duration;
 
-use reqwest::header::{HeaderMap, HeaderValue, RETRY_AFTER};
+use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderValue, RETRY_AFTER};
 use reqwest::redirect::{Action, Attempt, Policy};
 use reqwest::{Client, ClientBuilder, Response, Url};
 use rustls::ClientConfig;
 
 use crate::clock::{Clock as _, SystemClock};
 use crate::tls;
+use serin_base::text::without_parameters;
 
 pub const AGENT: &str = concat!("serin/", env!("CARGO_PKG_VERSION"));
 
@@ -18,6 +19,11 @@ const MAX_REDIRECTS: usize = 10;
 
 /// The longest wait that a server can ask for.
 pub const MAX_RETRY_AFTER: Duration = Duration::from_secs(3600);
+
+/// The media type in `headers`. Empty if they have none.
+pub fn media_type(headers: &HeaderMap) -> String {
+    without_parameters(headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default())
+}
 
 /// A client with these settings for TLS, which follows redirects within one server.
 pub fn builder(mut tls: ClientConfig) -> ClientBuilder {

@@ -60,7 +60,7 @@ pub use rules::{SkipRule, kind_name};
 pub use syntax::diagnostic::{CheckRule, Diagnostic, DiagnosticSeverity};
 pub(crate) use syntax::documents::Document;
 pub use syntax::documents::{documents, only_documents_at};
-pub use syntax::look_alikes::misplaced_character;
+pub use syntax::look_alikes::{character_behind, position_of};
 pub use syntax::names::{check_label_value, check_qualified_name};
 pub use syntax::node::{Content, MapEntry, Node, pointer_of};
 pub use syntax::parse::{ParseBudget, check_keys, parse_document, parse_strings};

@@ -1,8 +1,7 @@
 //! The agent and the judge that `serin eval` and `serin init` talk to.
 
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::{self, Read};
+use std::io;
 use std::path::Path;
 
 use base64::Engine as _;
@@ -13,6 +12,7 @@ use crate::cli::output::print_note;
 use serin_api::analysis::conversation::{JudgeApi, JudgeModel};
 use serin_base::encoding::text_of;
 use serin_base::object::{Kind, Object, ObjectKey};
+use serin_io::files;
 use serin_manifest::workload::prompt::prompt_in_file;
 use serin_measure::Credentials;
 use serin_measure::conversation::MAX_PROMPT_BYTES;
@@ -92,7 +92,9 @@ pub(crate) fn judge_model(
         }
     };
     if let Some(base) = base {
-        judge.url = url(judge.api, base)?;
+        // The flag means the same whatever the Provider is, although `vllm` would append `/v1`.
+        let api = if judge.api == JudgeApi::SelfHosted { JudgeApi::OpenAi } else { judge.api };
+        judge.url = url(api, base)?;
     }
     Ok(JudgeModel { model: model.map_or(judge.model, str::to_owned), ..judge })
 }
@@ -106,18 +108,11 @@ pub(crate) fn secret(value: Option<String>) -> Option<String> {
     value.map(|value| value.trim().to_owned()).filter(|value| !value.is_empty())
 }
 
-/// Reads at most one byte more than the `limit`, because a device or a pipe may never end.
-pub(crate) fn read_limited(reader: impl Read, limit: usize) -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    reader.take(limit as u64 + 1).read_to_end(&mut bytes)?;
-    Ok(bytes)
-}
-
 /// Reads the file of `--prompt`.
 pub(crate) fn read_prompt(file: &Path) -> Result<String, Failure> {
     let name = file.to_string_lossy();
-    let bytes = File::open(file).and_then(|file| read_limited(file, MAX_PROMPT_FILE_BYTES));
-    if bytes.as_ref().is_ok_and(|bytes| bytes.len() > MAX_PROMPT_FILE_BYTES) {
+    let bytes = files::read(file, MAX_PROMPT_FILE_BYTES);
+    if bytes.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::FileTooLarge) {
         return Err(invalid("--prompt", &format!("{name} is larger than {} MiB", MAX_PROMPT_FILE_BYTES / 1024 / 1024)));
     }
     let text = text_of(bytes).map_err(|why| not_found(format!("cannot read {name}: {why}")))?;

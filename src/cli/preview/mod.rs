@@ -19,7 +19,6 @@ mod tests;
 mod watch;
 
 use std::fmt::Display;
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use clap::ValueEnum;
@@ -42,6 +41,8 @@ use serin_base::ids::AgentKey;
 use serin_controller::settings::{Environment, GivenSettings, setting_flags};
 use serin_controller::simulation::FileTexts;
 use serin_controller::simulation::scenario_file::Scenario;
+use serin_io::files;
+use serin_manifest::DEFAULT_MAX_FILE_BYTES;
 use serin_manifest::Diagnostic;
 use serin_report::preset::ResolvedPreset;
 
@@ -173,7 +174,8 @@ fn render(
 /// The timeline of the push, followed by the events of a scenario.
 fn run_scenario(input: &PreviewInput, file: &Path) -> Result<String, Failure> {
     let problem = |status, why: &dyn Display| Failure::message(status, format!("{}: {why}", file.display()));
-    let text = text_of(fs::read(file)).map_err(|error| problem(ExitStatus::NotFound, &error))?;
+    let text =
+        text_of(files::read(file, DEFAULT_MAX_FILE_BYTES)).map_err(|error| problem(ExitStatus::NotFound, &error))?;
     let scenario = Scenario::parse(&text).map_err(|error| problem(ExitStatus::Findings, &error))?;
     if let Some(refusal) = input.refusal(&scenario.agent) {
         return Ok(refusal);

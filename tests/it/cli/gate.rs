@@ -105,6 +105,12 @@ fn init_writes_the_url_of_a_gateway_as_eval_reads_it() {
     );
     let provider = fs::read_to_string(directory.path().join("deploy/assistant-judge.yaml")).unwrap();
     assert!(provider.contains(&format!("{gateway}/chat/completions")), "{provider}");
+
+    // The flag replaces that URL with the same one.
+    let judge =
+        HttpServer::start(0, None, Router::new().route("/gateway/chat/completions", post(StatusCode::IM_A_TEAPOT)));
+    let flags = format!("--url={} --judge-url=http://127.0.0.1:{}/gateway", shop.url(1, "stable"), judge.port);
+    expect(&directory, &format!("eval assistant-smoke {flags} --baseline-url={}", shop.url(1, "stable")), 4, &["418"]);
 }
 
 #[test]
@@ -377,7 +383,8 @@ fn a_misread_or_unreadable_test_file_is_named_with_its_cause() {
         expect(&directory, "check", 0, &notes);
         expect(&directory, eval, 0, &notes);
     }
-    expect(&with("binaryData: {a.csv: //5xAA==}"), eval, 2, &["save the file as UTF-8"]);
+    // "Größe" in Windows-1252.
+    expect(&with("binaryData: {a.csv: R3L232U=}"), eval, 2, &["save the file as UTF-8"]);
     expect(&with("data: {a.csv: ["), eval, 2, &["b.yaml:"]);
     expect(&repository(&[("a.yaml", template.trim_end_matches('}'))]), eval, 2, &["a.yaml:4"]);
 }

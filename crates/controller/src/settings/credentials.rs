@@ -167,7 +167,7 @@ pub(super) fn read_variable(name: &str) -> Parsed<SecretLocation> {
 }
 
 pub(super) fn check_file(path: &Path) -> Parsed<()> {
-    match fs::read(path) {
+    match serin_io::files::read(path, serin_manifest::DEFAULT_MAX_FILE_BYTES) {
         Ok(content) if content.trim_ascii().is_empty() => Err(Invalid::new(format!("{} is empty", path.display()))),
         Ok(_) => Ok(()),
         Err(error) => Err(Invalid::new(format!("cannot read {}: {error}", path.display()))),

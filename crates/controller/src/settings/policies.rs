@@ -47,7 +47,15 @@ fn read(path: &Path) -> Parsed<Vec<PolicyFile>> {
             });
             files.sort();
         }
-        files.iter().map(|file| Ok(PolicyFile::new(tree_path(file), &fs::read(file)?))).collect()
+        files
+            .iter()
+            .map(|file| {
+                Ok(PolicyFile::new(
+                    tree_path(file),
+                    &serin_io::files::read(file, serin_manifest::DEFAULT_MAX_FILE_BYTES)?,
+                ))
+            })
+            .collect()
     };
     match read() {
         Ok(files) if files.is_empty() => Err(Invalid::new("the directory has no files with policies")),

@@ -26,6 +26,8 @@ use serin_base::ids::ClusterName;
 use serin_engine::input::freeze::{Freeze, FreezeWindow};
 use serin_git::host::HostSettings;
 use serin_git::{Access, NetworkLimits, RepoAddress};
+use serin_io::files;
+use serin_manifest::DEFAULT_MAX_FILE_BYTES;
 use serin_manifest::Namespaces;
 use serin_measure::{Explanations, MetadataServices};
 use serin_report::status_branch::DEFAULT_PREFIX;
@@ -63,7 +65,8 @@ pub fn load(
     usage: SettingsUse,
 ) -> Result<LoadedSettings, SettingProblems> {
     let config = config.filter(|config| !config.is_empty());
-    let text = config.map(|config| (config, text_of(std::fs::read(environment.current_dir.join(config)))));
+    let text = config
+        .map(|config| (config, text_of(files::read(&environment.current_dir.join(config), DEFAULT_MAX_FILE_BYTES))));
     match text {
         None => load_with_file(None, given, environment, usage),
         Some((config, Ok(text))) => load_with_file(Some((config, &text)), given, environment, usage),

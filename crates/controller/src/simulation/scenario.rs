@@ -6,6 +6,9 @@ use jiff::SignedDuration;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
+use serde_saphyr::UserMessageFormatter;
+use serin_base::characters::plain;
+use serin_manifest::{Diagnostic, character_behind};
 
 use serin_api::duration::{parse_duration, render_duration};
 
@@ -153,7 +156,14 @@ pub struct InvalidScenario(String);
 pub(crate) fn parse<T: DeserializeOwned>(text: &str) -> Result<T, InvalidScenario> {
     // Scenarios may have numbers and booleans in quotes.
     let options = serde_saphyr::options! { coerce_quoted_scalars: true };
-    serde_saphyr::from_str_with_options(text, options).map_err(|error| InvalidScenario(error.to_string()))
+    serde_saphyr::from_str_with_options(text, options).map_err(|error| {
+        InvalidScenario(match character_behind(text, &error) {
+            Some(Diagnostic { position, message, hint, .. }) => {
+                format!("line {}, column {}: {message}; {}", position.line, position.column, hint.unwrap_or_default())
+            }
+            None => error.render_with_formatter(&UserMessageFormatter),
+        })
+    })
 }
 
 /// Whether a YAML file is a scenario, valid or not.
@@ -164,5 +174,5 @@ pub fn is_scenario(text: &str) -> bool {
     }
     // Other files with this word are rare, so few files are parsed twice.
     let is_kind = || serde_saphyr::from_str::<Header>(text).is_ok_and(|header| header.kind == "Scenario");
-    text.lines().any(|line| line.trim_end() == "kind: Scenario") || text.contains("Scenario") && is_kind()
+    text.contains("Scenario") && (text.lines().any(|line| plain(line).trim_end() == "kind: Scenario") || is_kind())
 }

@@ -11,7 +11,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serin_base::encoding::decode;
 use serin_base::ids::TreePath;
 use serin_base::text::{one_line, shorten};
-use serin_manifest::{Diagnostic, Position, misplaced_character};
+use serin_manifest::{Diagnostic, Position, character_behind, position_of};
 
 /// The file in the repository that freezes the rollouts of its agents.
 pub const FREEZE_FILE: &str = ".serin/freeze";
@@ -102,13 +102,11 @@ impl Freeze {
         let text = decode(contents).map_err(|error| invalid(Position::START, &error.to_string()))?;
         let freeze: Self = serde_saphyr::from_str(&text).map_err(|error: serde_saphyr::Error| {
             let error = error.without_snippet();
-            let narrow = |n: u64| u32::try_from(n).unwrap_or(u32::MAX).max(1);
-            let at = error.location().map(|at| Position { line: narrow(at.line()), column: narrow(at.column()) });
-            if let Some(found) = at.and_then(|at| misplaced_character(&text, at)) {
+            if let Some(found) = character_behind(&text, error) {
                 return Diagnostic { hint: found.hint, ..invalid(found.position, &found.message) };
             }
             let why = one_line(&error.to_string());
-            invalid(at.unwrap_or(Position::START), why.split(" at line ").next().unwrap_or_default())
+            invalid(position_of(error).unwrap_or(Position::START), why.split(" at line ").next().unwrap_or_default())
         })?;
         for (index, window) in freeze.windows.iter().enumerate() {
             window.check().map_err(|why| invalid(Position::START, &format!("windows[{index}]: {why}")))?;

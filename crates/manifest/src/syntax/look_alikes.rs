@@ -20,7 +20,7 @@ const IDENTIFIERS: [&str; 6] = ["name", "namespace", "version", "image", "url", 
 
 /// The error for a character that has led to the syntax error at `error` in `text`. The parser
 /// often notices it only on the next line.
-pub fn misplaced_character(text: &str, error: Position) -> Option<Diagnostic> {
+pub(crate) fn misplaced_character(text: &str, error: Position) -> Option<Diagnostic> {
     let lines = Lines::new(text);
     let has_content = |line: &str| line.trim_ascii_start().chars().next().is_some_and(|c| c != '#');
     let previous = (1..error.line).rev().find(|number| lines.line(*number).is_some_and(has_content));
@@ -30,6 +30,17 @@ pub fn misplaced_character(text: &str, error: Position) -> Option<Diagnostic> {
         Some((Position { line, column }, found))
     })?;
     Some(Diagnostic::new(position, CheckRule::Syntax, "", format!("unexpected {found}")).hint(found.hint()))
+}
+
+/// Like [`misplaced_character`], for an `error` of serde in a file that is no manifest.
+pub fn character_behind(text: &str, error: &serde_saphyr::Error) -> Option<Diagnostic> {
+    misplaced_character(text, position_of(error)?)
+}
+
+/// Where serde has found an `error`.
+pub fn position_of(error: &serde_saphyr::Error) -> Option<Position> {
+    let narrow = |number: u64| u32::try_from(number).unwrap_or(u32::MAX).max(1);
+    error.without_snippet().location().map(|at| Position { line: narrow(at.line()), column: narrow(at.column()) })
 }
 
 /// The first look-alike of a space or a sign that is before the value of a line. On the line of an

@@ -2,7 +2,6 @@
 //!
 //! The command has credentials, so no error quotes its values.
 
-use std::fs::File;
 use std::io::{self, Write as _};
 use std::path::Path;
 use std::sync::LazyLock;
@@ -17,7 +16,7 @@ use serde_json::Value;
 use url::{Url, form_urlencoded};
 
 use super::shell_words;
-use crate::cli::common::conversations::{invalid, read_limited};
+use crate::cli::common::conversations::invalid;
 use crate::cli::exit::Failure;
 use crate::cli::output::print_note;
 use serin_api::analysis::provider_text::parse_url;
@@ -25,6 +24,7 @@ use serin_base::characters::plain;
 use serin_base::encoding::text_of;
 use serin_base::object::{Object, ObjectKey};
 use serin_base::text::some_of;
+use serin_io::files;
 use serin_manifest::decision::edit::render_object;
 use serin_measure::detection::{DerivedRequest, ExampleBody, ExampleRequest, names_credential};
 
@@ -193,10 +193,8 @@ pub(super) fn save_secret(secret: &Object) -> Result<(), Failure> {
 
 fn command_in(argument: &str) -> Result<String, String> {
     let bytes = match argument {
-        "-" => read_limited(io::stdin(), MAX_COMMAND_BYTES),
-        _ if Path::new(argument).exists() => {
-            File::open(argument).and_then(|file| read_limited(file, MAX_COMMAND_BYTES))
-        }
+        "-" => files::read_from(io::stdin(), MAX_COMMAND_BYTES),
+        _ if Path::new(argument).exists() => files::read(Path::new(argument), MAX_COMMAND_BYTES),
         _ => return Ok(argument.to_owned()),
     };
     text_of(bytes).map_err(|why| format!("cannot read {argument}: {why}"))

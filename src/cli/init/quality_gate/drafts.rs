@@ -138,7 +138,7 @@ impl QualityGateSearch<'_> {
             spec["credential"]["secretRef"] =
                 self.secret("judge", &format!("--from-literal=OPENAI_API_KEY=\"${JUDGE_KEY}\""));
         } else if JudgeApi::SelfHosted.url(url) != JudgeApi::OpenAi.url(url) {
-            // This type would insert `/v1` after the path of a gateway, and `serin eval` does not.
+            // This type would insert `/v1` after the path of a gateway, and the flag does not.
             spec["baseURL"] = JudgeApi::OpenAi.url(url).map_err(usage)?.as_str().into();
         }
         Ok(own_object(self.agent, Kind::PROVIDER, "judge", "spec", spec))
