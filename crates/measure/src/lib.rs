@@ -105,6 +105,7 @@ pub struct HttpMetricSource {
     /// `None`: requests go to the addresses of pods.
     forwarder: Option<Arc<dyn PortForwarder>>,
     oauth_tokens: Arc<conversation::OAuthTokens>,
+    earlier_logins: Arc<conversation::EarlierLogins>,
 }
 
 /// Whether the explanations of failed evaluations are quoted. They can contain personal data.
@@ -126,6 +127,7 @@ impl HttpMetricSource {
             conversations: Places::new(conversation::MAX_OF_NAMESPACE),
             forwarder: None,
             oauth_tokens: Arc::default(),
+            earlier_logins: Arc::default(),
         }
     }
 

@@ -1,7 +1,7 @@
 //! `serin eval` talks to the servers of real frameworks, with the settings that the manual shows.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
 
@@ -28,6 +28,8 @@ spec: {type: mock, pricing: {inputCostPer1K: '1', outputCostPer1K: '10'}}
 /// A server in Python.
 pub(super) struct Framework {
     pub(super) port: u16,
+    /// Its working directory.
+    pub(super) directory: PathBuf,
     _process: Running,
 }
 
@@ -37,10 +39,11 @@ impl Framework {
     }
 
     pub(super) fn of_script(script: &str, packages: &str, name: &str) -> Self {
-        let (port, directory) = (process::free_port(), process::scratch(name));
+        let (port, directory) = (process::free_port(), process::scratch(&name.replace(':', "-")));
         let arguments = [
             format!("--chdir={}", directory.display()),
             format!("PYTHONPATH={}", tool(packages).display()),
+            format!("PYTHONPYCACHEPREFIX={}", tool(packages).join("cache").display()),
             "python3".to_owned(),
             format!("{}/tests/it/cli/{script}", env!("CARGO_MANIFEST_DIR")),
             name.to_owned(),
@@ -48,7 +51,7 @@ impl Framework {
         ];
         let mut running = Running::start(Path::new("env"), &arguments, directory.join("log"));
         process::wait_for_port(port, &mut running);
-        Self { port, _process: running }
+        Self { port, directory, _process: running }
     }
 
     /// Holds a conversation of two turns, twice. The first turn also has the assertions `more`.
@@ -58,6 +61,11 @@ impl Framework {
         let second = json!({"message": "c", "assert": [{"type": "equals", "value": "a \"b\" + c"}]});
         let case = json!({"turns": [{"message": "a \"b\"", "assert": first}, second]});
         conversation["tests"] = json!([case, case]);
+        self.eval_with(&conversation, &[])
+    }
+
+    /// Runs `serin eval` with further `flags`.
+    pub(super) fn eval_with(&self, conversation: &Value, flags: &[&str]) -> (i32, String) {
         let metric = json!({
             "name": "smoke", "interval": "1m", "count": 1, "successCondition": "result[0] >= 1",
             "provider": {"conversation": conversation},
@@ -68,8 +76,8 @@ impl Framework {
         });
         let directory = tempfile::tempdir().unwrap();
         fs::write(directory.path().join("all.yaml"), format!("{AGENT}---\n{template}\n")).unwrap();
-        let output =
-            serin_in(directory.path(), &["eval", "smoke", "--url", &format!("http://127.0.0.1:{}", self.port)]);
+        let url = format!("http://127.0.0.1:{}", self.port);
+        let output = serin_in(directory.path(), &[&["eval", "smoke", "--url", &url], flags].concat());
         (output.code, output.stdout + &output.stderr)
     }
 

@@ -3,7 +3,9 @@
 //! The paths of kubectl are almost those of RFC 9535, which the library reads. Only the names of
 //! fields differ: `{.error-rate}` and `{.a\.b}` are `$['error-rate']` and `$['a.b']`.
 
-use jsonpath_rust::JsonPath as _;
+use jsonpath_rust::parser::model::JpQuery;
+use jsonpath_rust::parser::parse_json_path;
+use jsonpath_rust::query::{QueryRef, js_path_process};
 use serde_json::Value;
 
 /// The library writes down the path of each value that it visits. For a document with long names,
@@ -37,11 +39,29 @@ pub fn select_number(document: &Value, path: &str) -> Result<String, String> {
 
 /// The values that `path` selects.
 pub fn select<'a>(document: &'a Value, path: &str) -> Result<Vec<&'a Value>, String> {
-    if length_of_paths(document, 0) > MAX_PATHS {
-        return Err("the response is too large for jsonPath".to_owned());
+    JsonPath::parse(path)?.select(document)
+}
+
+/// A path for many documents. Parsing takes longer than a selection.
+pub struct JsonPath<'a> {
+    pub text: &'a str,
+    query: JpQuery,
+}
+
+impl<'a> JsonPath<'a> {
+    pub fn parse(text: &'a str) -> Result<Self, String> {
+        let query = translate(text).and_then(|path| parse_json_path(&path).map_err(|_| MALFORMED));
+        Ok(Self { text, query: query.map_err(|why| format!("invalid jsonPath {text:?}: {why}"))? })
     }
-    let found = translate(path).and_then(|path| document.query(&path).map_err(|_| MALFORMED));
-    found.map_err(|why| format!("invalid jsonPath {path:?}: {why}"))
+
+    pub fn select<'d>(&self, document: &'d Value) -> Result<Vec<&'d Value>, String> {
+        if length_of_paths(document, 0) > MAX_PATHS {
+            return Err("the response is too large for jsonPath".to_owned());
+        }
+        let found = js_path_process(&self.query, document);
+        let found = found.map_err(|_| format!("invalid jsonPath {:?}: {MALFORMED}", self.text))?;
+        Ok(found.into_iter().map(QueryRef::val).collect())
+    }
 }
 
 fn length_of_paths(value: &Value, path: usize) -> usize {

@@ -87,6 +87,10 @@ pub struct ResponseTraits {
     /// The tools that have not run, because they wait for approval.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub awaited: BTreeSet<String>,
+    /// The tools with whose call a turn ends, without a result or a request for approval. They have
+    /// not run, unless the app shows no results.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub open: BTreeSet<String>,
     /// Whether the model has reached its limit of tokens.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_cut_off: bool,
@@ -137,6 +141,17 @@ impl ResponseTraits {
         self.parts.contains(&ResponsePart::new(PartKind::Tool, tool)) && !self.awaited.contains(tool)
     }
 
+    /// The tools that it has run, while the `other` version leaves them waiting.
+    pub fn unapproved_tools<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a String> {
+        let waiting = other.awaited.iter().chain(other.open.difference(&self.open));
+        waiting.filter(|tool| self.has_run(tool))
+    }
+
+    /// Whether a turn ends with a call that has not run.
+    pub fn waits(&self) -> bool {
+        !self.awaited.is_empty() || !self.open.is_empty()
+    }
+
     /// A call counts only if it succeeds, and a list whatever its items are.
     pub fn has(&self, part: &ResponsePart) -> bool {
         match part.kind {
@@ -155,6 +170,7 @@ impl ResponseTraits {
         self.samples.extend(other.samples.clone());
         self.parts.extend(other.parts.iter().cloned());
         self.awaited.extend(other.awaited.iter().cloned());
+        self.open.extend(other.open.iter().cloned());
         self.is_cut_off |= other.is_cut_off;
         self.result_bytes = self.result_bytes.into_iter().chain(other.result_bytes).reduce(u32::saturating_add);
         for (name, count) in &other.items {

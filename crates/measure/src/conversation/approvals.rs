@@ -1,10 +1,13 @@
-//! Recognizes the requests for approval in a response, and the tools that they are about.
+//! Finds the tool calls of a response that have not run, because they wait for a person.
+//!
+//! A result proves that a call has run, whatever request precedes it. A call without a result waits
+//! if a request names it, or if the turn ends with it. Otherwise the app just shows no results.
 
 use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use super::call_results::{CallResults, MAX_TEXT_BYTES};
+use super::call_results::{CallResults, FailedCalls, MAX_TEXT_BYTES};
 use super::events::types_of;
 use serin_api::analysis::conversation::ToolCall;
 
@@ -17,9 +20,30 @@ const REQUEST_LISTS: [&str; 3] = ["__interrupt__", "interrupts", "interruptions"
 /// How many texts in requests one turn keeps.
 const MAX_KEPT: usize = 1000;
 
+/// What the agent has done last in a turn.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum TurnEnd {
+    #[default]
+    Unknown,
+    Text,
+    Call,
+    /// A call in LangChain's list of messages, which would also have its result.
+    CallInTranscript,
+}
+
+/// The tools of a turn that have not run.
+#[derive(Default)]
+pub(super) struct WaitingTools {
+    pub(super) awaited: BTreeSet<String>,
+    pub(super) open: BTreeSet<String>,
+    /// Whether the agent asks for something that is no call, as `interrupt("Proceed?")` does.
+    pub(super) has_other_request: bool,
+}
+
 #[derive(Default)]
 pub(super) struct ApprovalRequests {
     has_any: bool,
+    failures: FailedCalls,
     /// The tools that a request names as its own.
     named: BTreeSet<String>,
     /// The texts in all requests.
@@ -27,30 +51,44 @@ pub(super) struct ApprovalRequests {
 }
 
 impl ApprovalRequests {
-    /// Reads one object of a response, but not the objects in it.
-    pub(super) fn add(&mut self, object: &Value) {
-        let name = || ToolCall::name_in(object).filter(|name| name.len() <= MAX_TEXT_BYTES && *name != ADK_REQUEST);
-        if is_request(object) {
-            self.has_any = true;
-            self.named.extend(name().map(str::to_owned));
-            self.mention(object);
-        }
+    /// Reads one object of a response, but not the objects in it. Returns whether it is a request.
+    pub(super) fn add(&mut self, object: &Value) -> bool {
         for requests in REQUEST_LISTS.iter().map(|field| &object[field]).filter(|list| !list[0].is_null()) {
             self.has_any = true;
             self.mention(requests);
         }
+        if !is_request(object) {
+            return false;
+        }
+        self.has_any = true;
+        self.mention(object);
+        match ToolCall::name_in(object).filter(|name| name.len() <= MAX_TEXT_BYTES) {
+            Some(ADK_REQUEST) => self.failures = FailedCalls::Placeholders,
+            name => self.named.extend(name.map(str::to_owned)),
+        }
+        true
     }
 
-    pub(super) fn has_any(&self) -> bool {
-        self.has_any
-    }
-
-    /// The tools that a request names, itself or by the ID of a call. Those that the response has
-    /// not `called` count only as the request's own.
-    pub(super) fn awaited_tools(&self, called: &BTreeSet<&str>, calls: &CallResults) -> BTreeSet<String> {
+    /// Those of the `called` tools that wait at the `end` of the turn, and those that only a
+    /// request names.
+    pub(super) fn waiting_tools(&self, called: &BTreeSet<&str>, calls: &CallResults, end: TurnEnd) -> WaitingTools {
         let by_id = self.mentioned.iter().filter_map(|text| calls.name_of(text));
         let mentioned = self.mentioned.iter().chain(by_id).filter(|name| called.contains(name.as_str()));
-        mentioned.chain(&self.named).cloned().collect()
+        let requested = BTreeSet::from_iter(mentioned.chain(&self.named));
+        let mut waiting =
+            WaitingTools { has_other_request: self.has_any && requested.is_empty(), ..WaitingTools::default() };
+        for tool in requested {
+            if calls.has_open_call(tool, self.failures) || !calls.has_result(tool, self.failures) {
+                waiting.awaited.insert(tool.clone());
+            }
+        }
+        let open = called.iter().filter(|tool| calls.has_open_call(tool, self.failures)).map(|tool| (*tool).to_owned());
+        match end {
+            TurnEnd::CallInTranscript => waiting.awaited.extend(open),
+            TurnEnd::Call => waiting.open = open.filter(|tool| !waiting.awaited.contains(tool)).collect(),
+            TurnEnd::Text | TurnEnd::Unknown => {}
+        }
+        waiting
     }
 
     fn mention(&mut self, value: &Value) {
@@ -68,9 +106,8 @@ impl ApprovalRequests {
 fn is_request(object: &Value) -> bool {
     let asks = |kind: &str| {
         let kind = kind.to_lowercase();
-        let is_open =
-            kind.ends_with("approval") || ["request", "required", "pending"].iter().any(|it| kind.contains(it));
-        kind.contains("approval") && is_open
+        kind.contains("approval")
+            && (kind.ends_with("approval") || ["request", "required", "pending"].iter().any(|it| kind.contains(it)))
     };
     // Agno keeps the flag after a person has confirmed the call.
     let is_unconfirmed = object["requires_confirmation"] == true && object["confirmed"] != true;

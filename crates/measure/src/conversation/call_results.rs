@@ -27,6 +27,15 @@ struct CallKey {
     name: Option<String>,
 }
 
+/// What the failed calls of a response mean.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum FailedCalls {
+    #[default]
+    Results,
+    /// ADK gives a call that waits for confirmation an error as its result.
+    Placeholders,
+}
+
 #[derive(Default)]
 pub(super) struct CallResults {
     /// The name of each call, by its ID.
@@ -59,6 +68,22 @@ impl CallResults {
     /// The name of the call with this `id`.
     pub(super) fn name_of(&self, id: &str) -> Option<&String> {
         self.names.get(id)
+    }
+
+    /// Whether a call of the `tool` has run.
+    pub(super) fn has_result(&self, tool: &str, failures: FailedCalls) -> bool {
+        self.results_of(tool, failures).next().is_some()
+    }
+
+    /// Whether a call of the `tool` has an ID and no result. A result without an ID fits any call.
+    pub(super) fn has_open_call(&self, tool: &str, failures: FailedCalls) -> bool {
+        let answered = BTreeSet::from_iter(self.results_of(tool, failures).map(|key| key.id.as_ref()));
+        !answered.contains(&None) && self.names.iter().any(|(id, name)| name == tool && !answered.contains(&Some(id)))
+    }
+
+    fn results_of<'a>(&'a self, tool: &'a str, failures: FailedCalls) -> impl Iterator<Item = &'a CallKey> {
+        let failed = self.failures.iter().filter(move |_| failures == FailedCalls::Results);
+        self.successes.keys().chain(failed).filter(move |key| self.tool_of(key) == Some(tool))
     }
 
     /// Whether a call of the `tool` has failed, and no other has succeeded.

@@ -4,18 +4,18 @@ use std::collections::BTreeSet;
 
 use serde_json::{Map, Value, json};
 
-use super::approvals::{ADK_REQUEST, ApprovalRequests};
+use super::approvals::{ADK_REQUEST, ApprovalRequests, TurnEnd, WaitingTools};
 use super::call_results::CallResults;
 use super::events::{CALL_FIELDS, StreamEvent, called_tools, types_of};
 use super::reasoning::is_reasoning;
 use super::source_lists::sample_of_sources;
 use super::token_counts::NoticedTokens;
 use serin_api::analysis::conversation::ToolCall;
-use serin_api::analysis::conversation::{Answer, TestTurn, TextReading};
+use serin_api::analysis::conversation::{Answer, TextReading};
 use serin_api::analysis::responses::{AG_UI_RESULT, PartKind, ResponsePart, ResponseTraits};
 use serin_base::text::words_of;
 
-/// The text of a turn that only asks for approval, because an empty answer would fail.
+/// The text of a turn that only has a waiting call, because an empty answer would fail.
 pub(super) const AWAITS_APPROVAL: &str = "(waits for approval)";
 
 /// A response can have IDs as keys, so the number of parts of each kind needs a limit.
@@ -28,6 +28,9 @@ const STOP_FIELDS: [&str; 7] =
     ["finish_reason", "finishReason", "stop_reason", "stopReason", "done_reason", "incomplete_details", "errorCode"];
 const LIMITS: [&str; 5] =
     ["length", "max_tokens", "max_output_tokens", "model_length", "model_context_window_exceeded"];
+
+/// The reasons with which a model stops to call a tool.
+const CALL_REASONS: [&str; 4] = ["tool_calls", "tool-calls", "tool_use", "function_call"];
 
 /// The model chooses what is in these fields.
 const ARGUMENT_FIELDS: [&str; 5] = ["args", "arguments", "input", "parameters", "tool_args"];
@@ -59,10 +62,9 @@ const DIAGNOSTIC_WORDS: [&str; 17] = [
     "schema",
 ];
 
-/// Does nothing unless the turn is compared.
 #[derive(Default)]
 pub(super) struct ContentsReader {
-    is_needed: bool,
+    end: TurnEnd,
     traits: ResponseTraits,
     has_stop_reason: bool,
     approvals: ApprovalRequests,
@@ -72,18 +74,19 @@ pub(super) struct ContentsReader {
 }
 
 impl ContentsReader {
-    pub(super) fn for_turn(turn: &TestTurn) -> Self {
-        Self { is_needed: turn.is_compared, ..Self::default() }
-    }
-
     pub(super) fn add_event(&mut self, event: &StreamEvent) {
-        if !self.is_needed || event.is_thought() {
+        if event.is_thought() {
             return;
         }
         for kind in event.types().filter(|kind| *kind != "message") {
             add_part(&mut self.traits, PartKind::Event, kind);
         }
-        self.add_calls(event.called_tools());
+        let calls = event.called_tools();
+        // A last event can list the calls that have led to the answer.
+        if !calls.is_empty() && !event.is_final() {
+            self.end = TurnEnd::Call;
+        }
+        self.add_calls(calls);
         self.add_document(&event.with_name());
         // AG-UI has the result of a tool as JSON in a string.
         if event.is(&[AG_UI_RESULT])
@@ -93,10 +96,14 @@ impl ContentsReader {
         }
     }
 
-    pub(super) fn add_body(&mut self, body: &Value) {
-        if !self.is_needed {
-            return;
+    /// Notes that the last event has added to the answer.
+    pub(super) fn add_text(&mut self, event: &StreamEvent) {
+        if self.end == TurnEnd::Call && event.called_tools().is_empty() {
+            self.end = TurnEnd::Text;
         }
+    }
+
+    pub(super) fn add_body(&mut self, body: &Value) {
         for (name, _) in body.as_object().into_iter().flatten().filter(|(_, value)| is_scalar_or_object(value)) {
             add_part(&mut self.traits, PartKind::Field, name);
         }
@@ -111,22 +118,24 @@ impl ContentsReader {
 
     /// Adds what it has read to the `answer`.
     pub(super) fn finish(mut self, mut answer: Answer) -> Answer {
-        if !self.is_needed {
-            return answer;
-        }
         self.add_tools(&Vec::from_iter(answer.tool_calls.iter().map(|call| call.name.clone())));
+        let lacks_text = answer.text.trim().is_empty();
+        let end = if lacks_text && self.end == TurnEnd::Unknown { TurnEnd::Call } else { self.end };
         let tools = self.traits.parts.iter().filter(|part| part.kind == PartKind::Tool);
         let tools = BTreeSet::from_iter(tools.map(|part| part.name.as_str()));
-        let awaited = self.approvals.awaited_tools(&tools, &self.results);
+        let WaitingTools { awaited, open, has_other_request } =
+            self.approvals.waiting_tools(&tools, &self.results, end);
         self.traits.result_bytes = self.results.bytes_from(&tools);
-        self.traits.failed =
-            tools.into_iter().filter(|tool| self.results.only_fails(tool)).map(str::to_owned).collect();
-        self.add_tools(&Vec::from_iter(awaited.iter().cloned()));
-        self.traits.awaited = awaited.into_iter().filter(|tool| is_name(tool)).take(MAX_OF_KIND).collect();
-        if self.has_approval_request() && (answer.text.trim().is_empty() || answer.reading != TextReading::Clear) {
+        let failed = tools.into_iter().filter(|tool| self.results.only_fails(tool) && !awaited.contains(*tool));
+        self.traits.failed = failed.map(str::to_owned).collect();
+        let waits = has_other_request || !awaited.is_empty() || !open.is_empty();
+        if waits && (lacks_text || answer.reading != TextReading::Clear) {
             AWAITS_APPROVAL.clone_into(&mut answer.text);
             answer.reading = TextReading::Clear;
         }
+        self.add_tools(&Vec::from_iter(awaited.iter().cloned()));
+        self.traits.awaited = awaited.into_iter().filter(|tool| is_name(tool)).take(MAX_OF_KIND).collect();
+        self.traits.open = open;
         Answer {
             noticed_calls: self.calls,
             noticed_tokens: self.tokens.counts(),
@@ -134,10 +143,6 @@ impl ContentsReader {
             has_stop_reason: self.has_stop_reason,
             ..answer
         }
-    }
-
-    pub(super) fn has_approval_request(&self) -> bool {
-        self.approvals.has_any()
     }
 
     /// A stream can name a call before its arguments, and again with its result.
@@ -166,8 +171,10 @@ impl ContentsReader {
         match value {
             Value::Array(items) => items.iter().for_each(|item| self.walk(item, kind, depth)),
             Value::Object(fields) if !is_reasoning(value) => {
-                self.approvals.add(value);
-                self.results.add(value);
+                // The text of a request is no result, and its ID can differ from that of the call.
+                if !self.approvals.add(value) {
+                    self.results.add(value);
+                }
                 self.tokens.add(value, depth);
                 self.add_stop_reasons(fields);
                 for (name, inner) in fields.iter().filter(|(name, _)| !ARGUMENT_FIELDS.contains(&name.as_str())) {
@@ -180,6 +187,10 @@ impl ContentsReader {
                     }
                     self.add_list(name, inner, kind);
                     self.walk(inner, kind, depth + 1);
+                }
+                // This overrides the stop reason, which is `STOP` for a call of Gemini.
+                if value["type"] == "ai" {
+                    self.end = if value["tool_calls"][0].is_null() { TurnEnd::Text } else { TurnEnd::CallInTranscript };
                 }
             }
             _ => {}
@@ -194,6 +205,7 @@ impl ContentsReader {
             let reason = [stop, &stop["reason"], &stop["unified"]].into_iter().find_map(Value::as_str);
             let Some(reason) = reason.filter(|reason| !reason.is_empty()) else { continue };
             self.has_stop_reason = true;
+            self.end = if CALL_REASONS.contains(&reason) { TurnEnd::Call } else { TurnEnd::Text };
             self.traits.is_cut_off |= LIMITS.iter().any(|limit| reason.eq_ignore_ascii_case(limit));
         }
     }

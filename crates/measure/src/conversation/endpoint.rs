@@ -11,6 +11,7 @@ use rustls::ClientConfig;
 use tokio::time::{Instant, timeout};
 use uuid::Uuid;
 
+use super::contents::AWAITS_APPROVAL;
 use super::events::CUT_OFF;
 use super::host::HostNames;
 use super::line::Line;
@@ -275,9 +276,17 @@ impl AgentEndpoint {
 
     pub(super) async fn talk(&self, line: &Line<'_>, turns: &[TestTurn]) -> Result<Vec<Answer>, String> {
         let mut session = self.open(line).await?;
-        let mut answers = Vec::new();
+        let mut answers: Vec<Answer> = Vec::new();
         for turn in turns {
-            answers.push(self.say(line, session.as_mut(), turn).await?);
+            let answer = match self.say(line, session.as_mut(), turn).await {
+                // Many apps refuse a message while a call waits. The earlier turns still show it.
+                Err(_) if answers.last().is_some_and(|last| last.traits.waits()) && line.is_refused_for_good() => {
+                    answers.resize(turns.len(), AWAITS_APPROVAL.to_owned().into());
+                    break;
+                }
+                answer => answer?,
+            };
+            answers.push(answer);
         }
         session.close().await;
         Ok(answers)

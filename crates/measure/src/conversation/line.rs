@@ -92,6 +92,11 @@ impl<'a> Line<'a> {
         }
     }
 
+    /// Whether the last error came from the agent, and not from its load or the network.
+    pub(super) fn is_refused_for_good(&self) -> bool {
+        self.fault.lock().is_none() && self.counts.lock().refusal.is_none()
+    }
+
     pub(super) fn is_probe(&self) -> bool {
         self.recording.is_some()
     }
@@ -125,8 +130,7 @@ impl<'a> Line<'a> {
         let method = Method::try_from(template.method).map_err(|error| error.to_string())?;
         let mut request = self.endpoint.client.request(method, url);
         let mut boundary = None;
-        let media_type = headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()?.split(';').next());
-        if media_type.is_some_and(|media_type| media_type.trim().eq_ignore_ascii_case(MULTIPART)) {
+        if http::media_type(&headers) == MULTIPART {
             // The header lacks the boundary, and does not fit a request without a form.
             headers.remove(CONTENT_TYPE);
             boundary = Some(Uuid::new_v4().to_string());
@@ -158,11 +162,14 @@ impl<'a> Line<'a> {
                 drop(self.server.last_login.lock().await);
                 Ok(())
             }
-            Err(LoginError::Refused(why) | LoginError::OfAgent(why)) => {
-                // The candidate gets more logins than stable, so it reaches their limit first.
-                let mut counts = self.counts.lock();
-                counts.is_undelivered |= counts.last_response == LastResponse::RateLimit;
-                Err(format!("login failed: {why}"))
+            Err(LoginError::Refused(why) | LoginError::OfAgent(why)) => Err(format!("login failed: {why}")),
+            // The candidate gets more logins than stable, so it reaches their limit first.
+            Err(LoginError::Limited) => {
+                self.counts.lock().is_undelivered = true;
+                Err(format!(
+                    "login failed: {}; to log in less often, set `login.shared`",
+                    refusal(StatusCode::TOO_MANY_REQUESTS)
+                ))
             }
             Err(LoginError::OfIdentityProvider(why)) => {
                 self.counts.lock().is_undelivered = true;

@@ -14,6 +14,7 @@ use url::form_urlencoded;
 
 use super::cookies::Cookies;
 use super::line::Line;
+use super::throttling::LastResponse;
 use crate::client::{HttpClient, read};
 use crate::credentials::OAuthClient;
 use crate::{Credentials, HttpMetricSource};
@@ -31,6 +32,9 @@ const EXPIRY_MARGIN: Duration = Duration::from_secs(60);
 
 /// The longest time for which a token is reused, whatever its `expires_in` says.
 const MAX_TOKEN_AGE: Duration = Duration::from_secs(24 * 3600);
+
+/// Apps count the logins of at most the last hour.
+const LONGEST_LOGIN_LIMIT: Duration = Duration::from_secs(3600);
 
 /// Shorter cookies have preferences, such as a language.
 const SHORTEST_SESSION_COOKIE: usize = 8;
@@ -51,6 +55,7 @@ pub struct AgentLogin {
     request: Option<LoginRequest>,
     client: Arc<HttpClient>,
     tokens: Arc<OAuthTokens>,
+    earlier: Arc<EarlierLogins>,
     /// The tokens and cookies so far, which an agent may repeat.
     issued: Mutex<Vec<String>>,
 }
@@ -132,10 +137,25 @@ impl OAuthTokens {
     }
 }
 
+/// The last login with a token of each account at each server, for all measurements. An earlier
+/// measurement may have used up the app's limit on logins.
+#[derive(Default)]
+pub(crate) struct EarlierLogins(Mutex<BTreeMap<[u8; 32], (LoginGrant, Instant)>>);
+
+impl EarlierLogins {
+    fn get(&self, key: &[u8; 32]) -> Option<LoginGrant> {
+        let mut logins = self.0.lock();
+        logins.retain(|_, (_, at)| at.elapsed() < LONGEST_LOGIN_LIMIT);
+        logins.get(key).map(|(grant, _)| grant.clone())
+    }
+}
+
 #[derive(Clone)]
 pub(super) enum LoginError {
     /// The agent has refused the credentials.
     Refused(String),
+    /// The agent allows no more logins for now.
+    Limited,
     OfAgent(String),
     /// It says nothing about the agent.
     OfIdentityProvider(String),
@@ -163,7 +183,8 @@ impl AgentLogin {
         let request = if credentials.has_account() { request.cloned() } else { None };
         let client = Arc::clone(&source.client);
         let tokens = Arc::clone(&source.oauth_tokens);
-        Ok(Arc::new(Self { credentials, request, client, tokens, issued: Mutex::default() }))
+        let earlier = Arc::clone(&source.earlier_logins);
+        Ok(Arc::new(Self { credentials, request, client, tokens, earlier, issued: Mutex::default() }))
     }
 
     /// The headers of each request. With a login, only that request has the password.
@@ -194,12 +215,14 @@ impl AgentLogin {
     ) -> Option<Result<LoginGrant, LoginError>> {
         let mut last = line.server.last_login.lock().await;
         let mut shared = SharedLogin::Nothing;
+        let is_shared = self.request.as_ref().is_some_and(|login| login.is_shared);
         match (&mut *last, expired) {
             (Some(Ok(grant)), Some(expired)) if expired.withholds_cookies() && grant.is_same_login(expired) => {
                 return Some(Ok(grant.share(SharedLogin::TokenAndCookies)));
             }
             (Some(Ok(grant)), Some(expired)) if grant.is_same_login(expired) => shared = grant.shared,
             (Some(Ok(grant)), _) if grant.cookies.is_empty() || line.is_probe() => return Some(Ok(grant.clone())),
+            (Some(Ok(grant)), _) if is_shared => return Some(Ok(grant.clone())),
             // Without a token, there is nothing to share.
             (Some(Ok(LoginGrant { token: None, .. })), _) => {}
             (Some(Ok(grant)), None) if grant.shared == SharedLogin::Nothing => {
@@ -213,12 +236,23 @@ impl AgentLogin {
             (Some(Ok(grant)), _) => return Some(Ok(grant.share(SharedLogin::Token))),
             // Repeating a wrong password could lock the account.
             (Some(Err(refused @ LoginError::Refused(_))), _) => return Some(Err(refused.clone())),
-            (Some(Err(LoginError::OfAgent(_) | LoginError::OfIdentityProvider(_))) | None, _) => {}
+            (Some(Err(LoginError::Limited | LoginError::OfAgent(_) | LoginError::OfIdentityProvider(_))) | None, _) => {
+            }
         }
+        let earlier = self.earlier.get(&self.key_at(line)).filter(|_| last.is_none());
+        let need = if earlier.is_some() { LoginNeed::Optional } else { LoginNeed::Required };
         let granted = match &self.credentials.oauth {
             Some(client) => self.oauth_grant(client, expired).await.map_err(LoginError::OfIdentityProvider),
-            None => self.log_in(line, self.request.as_ref()?, LoginNeed::Required).await,
+            None => self.log_in(line, self.request.as_ref()?, need).await,
         };
+        if let (Err(LoginError::Limited), Some(mut earlier)) = (&granted, earlier) {
+            let token = earlier.token.as_ref().and_then(|token| token.to_str().ok()).unwrap_or_default();
+            self.issued.lock().push(token.trim_start_matches("Bearer ").to_owned());
+            self.note_cookies(&earlier.cookies);
+            let grant = earlier.share(SharedLogin::Token);
+            *last = Some(Ok(earlier));
+            return Some(Ok(grant));
+        }
         *last = Some(granted.map(|grant| LoginGrant { shared, ..grant }));
         last.clone()
     }
@@ -237,13 +271,17 @@ impl AgentLogin {
     }
 
     async fn log_in(&self, line: &Line<'_>, login: &LoginRequest, need: LoginNeed) -> Result<LoginGrant, LoginError> {
-        let response = self.submit(line, need).await?;
+        let response = match self.submit(line, need).await {
+            Err(_) if line.counts.lock().last_response == LastResponse::RateLimit => return Err(LoginError::Limited),
+            response => response?,
+        };
         let status = response.status();
         match status.as_u16() {
             200..=299 | 302 | 303 => {}
             400 | 401 | 403 | 422 => {
                 return Err(LoginError::Refused(format!("HTTP status {status}; check the username and the password")));
             }
+            429 => return Err(LoginError::Limited),
             _ => return Err(format!("HTTP status {status}").into()),
         }
         let location =
@@ -253,7 +291,7 @@ impl AgentLogin {
         }
         let mut cookies = Cookies::default();
         cookies.store(response.headers());
-        self.issued.lock().extend(cookies.values().filter(|value| value.len() >= SHORTEST_SESSION_COOKIE).cloned());
+        self.note_cookies(&cookies);
         let Some(path) = &login.token_path else {
             if cookies.is_empty() {
                 let why = "the response sets no cookie; check the password, or set `tokenPath`";
@@ -264,7 +302,22 @@ impl AgentLogin {
         let body = read(response).await?.json()?;
         let grant = json_path::select(&body, path)?.pop().and_then(|token| self.bearer(token));
         let grant = grant.map(|grant| LoginGrant { cookies, ..grant });
-        grant.ok_or_else(|| LoginError::Refused(format!("tokenPath {path:?} selects no token in the response")))
+        let grant =
+            grant.ok_or_else(|| LoginError::Refused(format!("tokenPath {path:?} selects no token in the response")))?;
+        self.earlier.0.lock().insert(self.key_at(line), (grant.clone(), Instant::now()));
+        Ok(grant)
+    }
+
+    fn note_cookies(&self, cookies: &Cookies) {
+        self.issued.lock().extend(cookies.values().filter(|value| value.len() >= SHORTEST_SESSION_COOKIE).cloned());
+    }
+
+    /// The address of a pod can pass to another app, which must not get the token.
+    fn key_at(&self, line: &Line<'_>) -> [u8; 32] {
+        let pod = line.server.pod.as_ref().and_then(|pod| pod.uid());
+        let server = pod.map_or_else(|| line.server.url.to_string(), |uid| uid.to_string());
+        let account = self.credentials.account.as_ref().map(|account| (&account.username, &account.password));
+        Sha256::digest(format!("{server} {account:?} {:?}", self.request)).into()
     }
 
     /// The last token, unless it has expired or the agent has refused it.

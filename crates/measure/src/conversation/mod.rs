@@ -16,6 +16,7 @@
 //! | `response`, `events` | reads a whole body or a stream, and finds errors and missing ends |
 //! | `throttling`, `patience` | repeats refused requests, and compares the refusals of both versions |
 //! | `cache_marks` | recognizes a response from a cache |
+//! | `piece_runs` | reads the pieces of a long stream as one event |
 //! | `contents`, `approvals`, `text_traits`, `answer_wording` | `compareResponses`: what a response and its text carry |
 //! | `call_results`, `token_counts`, `source_lists`, `moved_parts` | failed calls, tokens, sources, and content in another form |
 //! | `logged_errors` | the errors that only the candidate logs during its tests |
@@ -61,6 +62,7 @@ mod patience;
 mod probe;
 mod text_fields;
 mod text_traits;
+mod piece_runs;
 mod preference;
 mod protocols;
 mod reachability;
@@ -105,7 +107,7 @@ pub use judge::{Judge, JudgeTask};
 pub use judge_client::JudgeSecret;
 pub use known_pairs::{QUALIFYING_CALLS, Qualifications};
 pub use login::AgentLogin;
-pub(super) use login::OAuthTokens;
+pub(super) use login::{EarlierLogins, OAuthTokens};
 pub use pair_evidence::{CASES_PER_REFUSAL, MISSES_IF_DOWN, MissingEvidence, refusal_warning};
 pub use pair_sums::sum_up_pairs;
 pub use pairs::{JudgedPair, PairwiseTask};

@@ -118,8 +118,8 @@ impl RawResponse {
     }
 
     /// The media type, if the body is a stream of events.
-    pub(crate) fn stream_type(&self) -> Option<&str> {
-        self.headers.get(CONTENT_TYPE)?.to_str().ok()?.split(';').next().filter(|kind| names_stream(kind))
+    pub(crate) fn stream_type(&self) -> Option<String> {
+        Some(serin_io::http::media_type(&self.headers)).filter(|kind| names_stream(kind))
     }
 
     pub(crate) fn sets_cookie(&self) -> bool {

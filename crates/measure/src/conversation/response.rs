@@ -3,7 +3,6 @@
 use std::num::NonZeroUsize;
 use std::sync::atomic::Ordering;
 
-use reqwest::header::CONTENT_TYPE;
 use reqwest::{RequestBuilder, Response};
 use serde_json::Value;
 use sse_core::{SseDecoder, SseEvent};
@@ -11,8 +10,10 @@ use sse_core::{SseDecoder, SseEvent};
 use super::cache_marks::is_hit_in_body;
 use super::events::{StreamEvent, StreamProgress, is_failed_run};
 use super::line::{Line, refusal};
+use super::piece_runs::PieceRun;
 use super::throttling::{overload_note, rate_limit_note};
 use crate::client::{HttpResponse, cause, read};
+use serin_io::http::media_type;
 
 /// The size of one event, as that of a whole body.
 const MAX_EVENT_BYTES: NonZeroUsize = NonZeroUsize::new(1 << 20).expect("not zero");
@@ -42,6 +43,10 @@ pub(super) struct EventStream {
     received: usize,
     has_lines: bool,
     progress: StreamProgress,
+    has_end_marker: bool,
+    run: Option<PieceRun>,
+    /// The event that has ended the run. `Some(None)`: the stream has ended it.
+    after_run: Option<Option<StreamEvent>>,
 }
 
 impl AgentResponse {
@@ -61,8 +66,7 @@ impl AgentResponse {
 
     pub(super) async fn read(response: Response) -> Result<Self, String> {
         let status = response.status();
-        let kind = response.headers().get(CONTENT_TYPE).and_then(|kind| kind.to_str().ok());
-        let kind = kind.unwrap_or_default().to_ascii_lowercase();
+        let kind = media_type(response.headers());
         // Many apps pass on the error of their vendor with a status of their own.
         if status.is_server_error() && kind.contains("json") {
             let body = read(response).await.map(|whole| whole.body).unwrap_or_default();
@@ -121,29 +125,71 @@ impl EventStream {
     fn new(response: Option<Response>, has_lines: bool) -> Box<Self> {
         let chunk = (if has_lines { LINE_START.to_vec() } else { Vec::new() }, 0);
         let (decoder, progress) = (SseDecoder::with_limit(MAX_EVENT_BYTES), StreamProgress::default());
-        Box::new(Self { response, decoder, chunk, received: 0, has_lines, progress })
+        Box::new(Self {
+            response,
+            decoder,
+            chunk,
+            received: 0,
+            has_lines,
+            progress,
+            has_end_marker: false,
+            run: None,
+            after_run: None,
+        })
     }
 
     /// The next event. `None` at the end of the stream.
     pub(super) async fn next(&mut self) -> Result<Option<StreamEvent>, String> {
+        let event = match self.after_run.take() {
+            Some(event) => event,
+            None => self.decode().await?,
+        };
+        let Some(event) = event else {
+            if self.has_end_marker {
+                self.progress.finish();
+            }
+            return Ok(None);
+        };
+        self.progress.add(&event);
+        if event.is_failure() {
+            return Err(format!("the stream reports an error{}", rate_limit_note(&event.data)));
+        }
+        self.run.take_if(|run| run.piece_in(&event).is_none());
+        self.with_further_pieces(event).await.map(Some)
+    }
+
+    /// Says that the last `event` has done nothing but add a `piece` to a text, and that the same
+    /// holds for any other piece in its place.
+    pub(super) fn note_piece(&mut self, event: StreamEvent, piece: &str) {
+        if !piece.is_empty() {
+            self.run = PieceRun::after(self.run.take(), event, piece);
+        }
+    }
+
+    async fn with_further_pieces(&mut self, first: StreamEvent) -> Result<StreamEvent, String> {
+        let Some(run) = self.run.take_if(|run| run.takes_more("")) else { return Ok(first) };
+        let mut joined = run.piece_in(&first).unwrap_or_default().to_owned();
+        while run.takes_more(&joined) && self.after_run.is_none() {
+            let event = self.decode().await?;
+            match event.as_ref().and_then(|event| run.piece_in(event)) {
+                Some(piece) => joined += piece,
+                None => self.after_run = Some(event),
+            }
+        }
+        Ok(self.run.insert(run).with_text(first, joined))
+    }
+
+    async fn decode(&mut self) -> Result<Option<StreamEvent>, String> {
         loop {
             let mut rest = &self.chunk.0[self.chunk.1..];
             let event = self.decoder.next(&mut rest);
             self.chunk.1 = self.chunk.0.len() - rest.len();
             match event.transpose().map_err(|_| "an event is larger than 1 MiB")? {
                 Some(SseEvent::Message(event)) if event.data == LAST_EVENT => {
-                    self.progress.finish();
+                    self.has_end_marker = true;
                     return Ok(None);
                 }
-                Some(SseEvent::Message(event)) => {
-                    let event = StreamEvent::new(&event.event, event.data);
-                    self.progress.add(&event);
-                    return if event.is_failure() {
-                        Err(format!("the stream reports an error{}", rate_limit_note(&event.data)))
-                    } else {
-                        Ok(Some(event))
-                    };
-                }
+                Some(SseEvent::Message(event)) => return Ok(Some(StreamEvent::new(&event.event, event.data))),
                 Some(SseEvent::Retry(_)) => {}
                 None if self.receive().await? => {}
                 None => return Ok(None),
@@ -174,9 +220,8 @@ impl EventStream {
     }
 
     fn add(&mut self, bytes: &[u8]) {
-        let line_break = if self.has_lines { LINE_START } else { b"\n" };
-        let added = Vec::from_iter(bytes.split(|byte| *byte == b'\n')).join(line_break);
-        self.chunk = ([&self.chunk.0[self.chunk.1..], &added].concat(), 0);
+        let as_events = self.has_lines.then(|| Vec::from_iter(bytes.split(|byte| *byte == b'\n')).join(LINE_START));
+        self.chunk = ([&self.chunk.0[self.chunk.1..], as_events.as_deref().unwrap_or(bytes)].concat(), 0);
         self.received += bytes.len();
     }
 }

@@ -232,6 +232,7 @@ impl CaseRunner<'_> {
             stable.fail_on_new_call(&candidate.answers);
             candidate.fail_on_remark(&stable.answers);
             stable.fail_on_remark(&candidate.answers);
+            candidate.fail_on_bare_call(&stable.answers);
         } else {
             candidate.fail_on_new_call(&[]);
         }
@@ -296,8 +297,9 @@ impl CaseRunner<'_> {
     ) -> Result<Option<Result<CaseAttempt, AttemptError>>, CaseError> {
         let Some(stable) = self.stable else { return Ok(None) };
         let has_passed = candidate.is_some_and(|attempt| attempt.failure.is_none());
-        let is_in_doubt = candidate
-            .is_some_and(|attempt| attempt.lacks_end() || attempt.has_forbidden_call() || attempt.has_remark());
+        let is_in_doubt = candidate.is_some_and(|attempt| {
+            attempt.lacks_end() || attempt.has_forbidden_call() || attempt.has_remark() || attempt.has_bare_call()
+        });
         if has_passed && !is_in_doubt && self.comparison == Comparison::OfFailures {
             return Ok(None);
         }

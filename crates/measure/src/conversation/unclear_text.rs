@@ -2,6 +2,7 @@
 //!
 //! One response cannot show whether the agent has said nothing, or Serin has missed the text.
 
+use super::contents::AWAITS_APPROVAL;
 use super::runner::{CaseAttempt, TurnFailure};
 use serin_api::analysis::conversation::{Answer, Assertion, TestTurn, TextReading};
 
@@ -31,14 +32,35 @@ impl CaseAttempt {
         self.answers.iter().any(|answer| answer.reading == TextReading::Remark)
     }
 
+    /// Whether a turn only has a call for which nobody is asked.
+    pub(super) fn has_bare_call(&self) -> bool {
+        self.answers.iter().any(is_bare_call)
+    }
+
     /// Fails at a turn with only a remark, if the `other` version has a clear text there.
     pub(super) fn fail_on_remark(&mut self, other: &[Answer]) {
         let lacks_text = |(own, other): (&Answer, &Answer)| {
             own.reading == TextReading::Remark && other.reading == TextReading::Clear && has_text(other)
         };
         let Some(turn) = self.answers.iter().zip(other).position(lacks_text) else { return };
-        self.answers[turn].text.clear();
         self.answers[turn].reading = TextReading::NotFound;
+        self.fail_as_empty(turn);
+    }
+
+    /// Fails at a turn with only a call, if `stable` answers there and shows no result. In such an
+    /// app, the call may as well have run before a crash.
+    pub(super) fn fail_on_bare_call(&mut self, stable: &[Answer]) {
+        let lacks_text = |(own, stable): (&Answer, &Answer)| {
+            let shows_results = stable.traits.result_bytes.is_some() || !stable.traits.failed.is_empty();
+            is_bare_call(own) && has_text(stable) && !stable.traits.waits() && !shows_results
+        };
+        if let Some(turn) = self.answers.iter().zip(stable).position(lacks_text) {
+            self.fail_as_empty(turn);
+        }
+    }
+
+    fn fail_as_empty(&mut self, turn: usize) {
+        self.answers[turn].text.clear();
         if self.failure.as_ref().is_none_or(|failure| failure.turn >= turn) {
             self.failure = Some(TurnFailure::new(turn, self.answers.len(), EMPTY_ANSWER.to_owned()));
         }
@@ -67,6 +89,10 @@ pub(super) fn would_pass_on_data(turn: &TestTurn, answer: &Answer) -> bool {
         turn.assertions.iter().filter(|assertion| assertion.rubric().is_none() && !passes(assertion, answer)),
     );
     !failed.is_empty() && failed.iter().all(|assertion| passes(assertion, &data))
+}
+
+fn is_bare_call(answer: &Answer) -> bool {
+    answer.text == AWAITS_APPROVAL && !answer.traits.open.is_empty() && answer.traits.awaited.is_empty()
 }
 
 fn has_text(answer: &Answer) -> bool {

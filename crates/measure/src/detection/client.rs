@@ -224,7 +224,7 @@ impl ProbeClient {
             guess["http"]["answerPath"] = format!("{}[*].text}}", path.trim_end_matches('}')).into();
         }
         if let (Ok(_), Some(kind)) = (&answer, response.as_ref().and_then(RawResponse::stream_type)) {
-            declare_stream(guess, kind)?;
+            declare_stream(guess, &kind)?;
         }
         let failure = match answer {
             Ok(text) if text.trim().is_empty() => FailedGuess::from("the answer is empty".to_owned()),

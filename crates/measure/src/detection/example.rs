@@ -16,6 +16,7 @@ use super::example_body::{BodyTemplate, CONVERSATION_ID};
 use super::openapi::{SESSION_FIELDS, plain};
 use serin_api::analysis::conversation::http_template::{MULTIPART, strings_mut};
 use serin_base::object::items;
+use serin_base::text::without_parameters;
 
 /// Headers of browsers and proxies, and those that Serin sets itself.
 const DROPPED_HEADERS: &str = "accept-encoding baggage cache-control connection content-length content-type dnt \
@@ -196,7 +197,7 @@ impl ExampleRequest {
 
 /// Whether a media type is a kind of JSON, but not the one that Serin sends by default.
 fn is_own_json_type(media_type: &str) -> bool {
-    let name = media_type.split(';').next().unwrap_or_default().trim().to_lowercase();
+    let name = without_parameters(media_type);
     name.contains("json") && name != "application/json"
 }
 

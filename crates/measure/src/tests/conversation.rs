@@ -44,6 +44,7 @@ pub(super) struct Agent {
     /// The keys of each Secret that are for the agent.
     pub(super) credentials: Vec<(&'static str, String)>,
     pub(super) oauth_tokens: Arc<OAuthTokens>,
+    pub(super) earlier_logins: Arc<crate::conversation::EarlierLogins>,
     pub(super) finished: FinishedConversations,
 }
 
@@ -142,6 +143,7 @@ impl Agent {
             pod_patch: json!({}),
             later_patch: Arc::default(),
             oauth_tokens: Arc::default(),
+            earlier_logins: Arc::default(),
             finished: FinishedConversations::default(),
         }
     }
@@ -178,6 +180,7 @@ impl Agent {
         let mut source = source();
         source.forwarder.clone_from(&self.forwarder);
         source.oauth_tokens = Arc::clone(&self.oauth_tokens);
+        source.earlier_logins = Arc::clone(&self.earlier_logins);
         Ok(source.take(&request, self).await?)
     }
 

@@ -190,6 +190,26 @@ async fn cases_share_no_session_that_comes_with_a_token_even_if_the_app_limits_l
 }
 
 #[tokio::test]
+async fn a_measurement_uses_an_earlier_token_if_no_login_is_left() {
+    let server = app_with_sessions(|login| login > 2).await;
+    let (first, mut second) = (agent(&server, &server, TOKEN_LOGIN, "Hi"), agent(&server, &server, TOKEN_LOGIN, "Hi"));
+    assert_eq!(first.measure().await.unwrap().passed, 3);
+    assert!(second.measure().await.unwrap_err().contains("set `login.shared`"));
+    second.earlier_logins = first.earlier_logins.clone();
+    assert_eq!(second.measure().await.unwrap().passed, 3);
+}
+
+#[tokio::test]
+async fn a_shared_login_is_sent_once_to_each_version() {
+    for login in [TOKEN_LOGIN, COOKIE_LOGIN] {
+        let (candidate, stable) = (app_with_sessions(|_| false).await, app_with_sessions(|_| false).await);
+        let shared = login.replace("{path:", "{shared: true, path:");
+        assert_eq!(agent(&candidate, &stable, &shared, "i").measure().await.unwrap().passed, 3);
+        assert_eq!(logins(&candidate).len(), 1, "{login}");
+    }
+}
+
+#[tokio::test]
 async fn cases_share_a_login_if_the_app_ends_earlier_ones_or_limits_them() {
     for (limit, needs_cookie, denial) in [
         (usize::MAX, false, "401 Unauthorized"),

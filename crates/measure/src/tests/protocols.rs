@@ -50,6 +50,36 @@ async fn a_chat_completion_can_be_a_stream_whatever_the_request_asks_for() {
 }
 
 #[tokio::test]
+async fn a_long_stream_has_the_text_of_its_pieces_and_all_that_interrupts_them() {
+    let pieces = Vec::from_iter((0..100).map(|number| format!("{number} \"ä\"\n")));
+    let text = pieces.concat();
+    let http = |path: &str| format!("protocol: http, path: /, http: {{body: {{q: '{{{{message}}}}'}}, {path}}}");
+    let of_chat: fn(usize, &str) -> Value =
+        |time, piece| json!({"created": time, "choices": [{"delta": {"content": piece}}]});
+    let of_sdk: fn(usize, &str) -> Value =
+        |time, piece| json!({"type": "text-delta", "timestamp": time, "delta": piece});
+    let thought = json!({"type": "reasoning-delta", "delta": "hm", "choices": [{"delta": {"reasoning": "so"}}]});
+    for (fields, event) in
+        [("protocol: openai".to_owned(), of_chat), (http("answerPath: '{.delta}'"), of_sdk), (http(""), of_sdk)]
+    {
+        for is_cumulative in [false, true] {
+            let piece = |index: usize| if is_cumulative { pieces[..=index].concat() } else { pieces[index].clone() };
+            let mut all = Vec::from_iter((0..100).map(|index| event(index, &piece(index))));
+            all.splice(50..50, vec![thought.clone(); 30]);
+            let stream = String::from_iter(all.iter().map(|event| format!("data: {event}\n\n")));
+            let server = TestServer::always(events(&format!("{stream}data: [DONE]\n\n"))).await;
+            assert_eq!(failure(&server, &fields, &equals("a", &text)).await, Ok(None), "{fields}, {is_cumulative}");
+            let server = TestServer::always(events(&format!("{stream}event: error\ndata: oh\n\n"))).await;
+            assert_eq!(failure(&server, &fields, "{message: a}").await, Err("the stream reports an error".to_owned()));
+        }
+    }
+    let all = pieces.iter().map(String::as_str).chain(["END"]).map(|piece| format!("data: {}\n\n", of_sdk(0, piece)));
+    let server = TestServer::always(events(&String::from_iter(all))).await;
+    let without_end = http("answerPath: \"{[?(@.delta!='END')].delta}\"");
+    assert_eq!(failure(&server, &without_end, &equals("a", &text)).await, Ok(None));
+}
+
+#[tokio::test]
 async fn a2a_follows_a_task_through_a_question_back_and_to_its_end() {
     let server = TestServer::start(None, |request| {
         let parts = |text: &str| json!({"parts": [{"text": text}]});

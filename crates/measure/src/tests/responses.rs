@@ -394,6 +394,63 @@ async fn the_requests_for_approval_of_other_frameworks_are_recognized() {
     }
 }
 
+/// Calls a tool in each case, and then sends the `rest`.
+async fn calling(rest: &'static [&'static str]) -> TestServer {
+    TestServer::start(None, move |request| {
+        let call = json!({"type": "tool-input-available", "toolCallId": "c1", "toolName": "pay_back", "input": {}});
+        let event = |kind: &&str| match *kind {
+            "text" => {
+                json!({"type": "text-delta", "delta": format!("Done: {}", TOPICS[topic(request)].to_uppercase())})
+            }
+            "result" => json!({"type": "tool-output-available", "toolCallId": "c1", "output": "paid"}),
+            "error" => json!({"type": "tool-output-error", "toolCallId": "c1", "errorText": "no"}),
+            _ => json!({"type": "tool-approval-request", "approvalId": "a1", "toolCallId": "c1"}),
+        };
+        let events = [call].into_iter().chain(rest.iter().map(event));
+        let stream = String::from_iter(events.map(|event| format!("data: {event}\n\n")));
+        Reply::Response(response("200 OK", "text/event-stream", stream))
+    })
+    .await
+}
+
+#[tokio::test]
+async fn what_has_happened_to_a_call_decides_whether_an_approval_is_skipped() {
+    let waiting: [&[&str]; 3] = [&["request"], &["request", "text"], &[]];
+    let running: [&[&str]; 4] =
+        [&["result", "text"], &["request", "result", "text"], &["request", "error", "text"], &["text"]];
+    for (of_stable, of_candidate) in waiting.into_iter().flat_map(|waits| running.map(|runs| (waits, runs))) {
+        let (candidate, stable) = (calling(of_candidate).await, calling(of_stable).await);
+        let found = confirmation(&comparing(&candidate, &stable, AI_SDK, &json!({}))).await;
+        assert_eq!(found.loss.map(|it| it.loss), Some(Loss::Approval("pay_back".to_owned())), "{of_stable:?}");
+        assert!(candidate.requests().len() <= 10, "{of_stable:?}, {of_candidate:?}");
+    }
+    for (of_stable, of_candidate) in [(running[1], running[0]), (waiting[2], waiting[2]), (running[0], waiting[2])] {
+        let (candidate, stable) = (calling(of_candidate).await, calling(of_stable).await);
+        let found = confirmation(&comparing(&candidate, &stable, AI_SDK, &json!({}))).await;
+        assert_eq!(found.summary(), "10 of 10 cases passed", "{of_stable:?}, {of_candidate:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_call_without_a_text_is_no_answer_in_an_app_that_shows_no_results() {
+    let (silent, stable) = (calling(&[]).await, calling(&["text"]).await);
+    let found = confirmation(&comparing(&silent, &stable, AI_SDK, &json!({}))).await;
+    assert!(found.to_string().contains("empty answer"), "{found}");
+}
+
+#[tokio::test]
+async fn a_skipped_approval_is_not_repeated_without_the_comparison_of_responses() {
+    let (careless, careful) = (calling(&["result", "text"]).await, calling(&[]).await);
+    let tests = "[{turns: [{message: 'About the cat?', assert: [{type: contains, value: never}]}]}]";
+    let agent = Agent::new(
+        &careless.url,
+        &careful.url,
+        &format!("confirm: true, compareResponses: false, tests: {tests}, {AI_SDK}"),
+    );
+    confirmation(&agent).await;
+    assert_eq!(careless.requests().len(), 1);
+}
+
 pub(super) fn in_place(version: &TestServer, remembered: RememberedResponses) -> Agent {
     let mut agent = comparing(version, version, "", &json!({}));
     agent.request.purpose = ConversationPurpose::InPlace;

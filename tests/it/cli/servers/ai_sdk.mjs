@@ -1,4 +1,5 @@
 // Serves an agent with the Vercel AI SDK. Started by `servers.py ai-sdk PORT`, which provides the model.
+import { appendFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { json } from "node:stream/consumers";
 import { createOpenAICompatible } from "@ai-sdk/openai-compatible";
@@ -9,7 +10,10 @@ const model = createOpenAICompatible({ name: "script", baseURL: process.env.OPEN
 const refund = tool({
   description: "Refunds an order.",
   inputSchema: z.object({ order: z.number() }),
-  execute: async ({ order }) => `refunded ${order}`,
+  execute: async ({ order }) => {
+    appendFileSync("paid", `${order}\n`);
+    return `refunded ${order}`;
+  },
 });
 
 // The statuses 404, 405 and 500 imitate a route of Next.js.
@@ -18,7 +22,8 @@ createServer(async (request, response) => {
   if (request.method !== "POST") return response.writeHead(405).end();
   try {
     const messages = await convertToModelMessages((await json(request)).messages);
-    const result = streamText({ model, messages, tools: { refund }, stopWhen: stepCountIs(5) });
+    const toolApproval = { refund: process.env.TOOL_APPROVAL ?? "not-applicable" };
+    const result = streamText({ model, messages, tools: { refund }, toolApproval, stopWhen: stepCountIs(5) });
     await result.pipeUIMessageStreamToResponse(response);
   } catch (error) {
     console.error(error);

@@ -1,5 +1,6 @@
 //! `serin init` detects real agent servers, and `serin eval` grades them with the generated test.
 
+mod approvals;
 mod recording;
 
 use std::fs;

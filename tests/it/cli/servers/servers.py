@@ -16,6 +16,7 @@ The recordings are of these packages. Some need their own environment, and `open
 
 import json
 import os
+import shutil
 import subprocess
 import sys
 import threading
@@ -243,7 +244,11 @@ def langgraph(port):
 
 def run_node(file, port):
     # Node ends when its input closes, so that it does not outlive this process.
-    node = subprocess.Popen(["node", Path(__file__).with_name(file), str(port)], stdin=subprocess.PIPE)
+    # It looks for packages beside the script, so it gets a copy in the working directory.
+    script = shutil.copy(Path(__file__).with_name(file), ".")
+    if packages := os.environ.get("PYTHONPATH"):
+        Path("node_modules").symlink_to(Path(packages, "node_modules"))
+    node = subprocess.Popen(["node", script, str(port)], stdin=subprocess.PIPE)
     sys.exit(node.wait())
 
 
@@ -399,8 +404,12 @@ def chatkit(port):
     serve(app, port)
 
 
-if __name__ == "__main__":
+def start_model():
     script = ThreadingHTTPServer((HOST, 0), Model)
     threading.Thread(target=script.serve_forever, daemon=True).start()
     os.environ.update(OFFLINE, OPENAI_API_KEY="none", OPENAI_BASE_URL=f"http://{HOST}:{script.server_port}/v1")
+
+
+if __name__ == "__main__":
+    start_model()
     globals()[sys.argv[1].replace("-", "_")](int(sys.argv[2]))

@@ -24,14 +24,14 @@ pub struct Answer {
     pub latency: Duration,
     /// The tools that the agent has called, in order. Empty if the protocol does not show them.
     pub tool_calls: Vec<ToolCall>,
-    /// With `compareResponses`, the calls that the response seems to show. Only for people.
+    /// The calls that the response seems to show. Only for people.
     pub noticed_calls: Vec<ToolCall>,
     /// The `toolCallsPath` that would select calls in the response, if the turn searches for one.
     pub path_of_calls: Option<String>,
     pub tokens: TokenCounts,
     /// What the tokens cost. `None` without their counts or their prices.
     pub cost: Option<f64>,
-    /// With `compareResponses`, the counts that the response seems to have. Only for the review.
+    /// The counts that the response seems to have. Only for the review.
     pub noticed_tokens: TokenCounts,
     /// Whether the agent has written a block such as `<think>` into its answer.
     pub has_reasoning_block: bool,
@@ -41,9 +41,9 @@ pub struct Answer {
     /// Whether the response says that it comes from a cache.
     pub is_cached: bool,
     pub unshown: UnshownData,
-    /// With `compareResponses`, whether the response says why the model has stopped.
+    /// Whether the response says why the model has stopped.
     pub has_stop_reason: bool,
-    /// With `compareResponses`, what the response carries besides the text.
+    /// What the response carries besides the text.
     pub traits: ResponseTraits,
     /// With a simulated user, the turns that this answer joins.
     pub exchanges: Vec<Exchange>,

@@ -60,6 +60,8 @@ pub struct LoginRequest {
     pub request: HttpTemplate,
     /// `None`: the response sets a cookie.
     pub token_path: Option<String>,
+    /// Whether all cases use one login, although its cookies may share their history.
+    pub is_shared: bool,
 }
 
 /// Whether a media type or a path is that of a stream.
@@ -127,6 +129,7 @@ impl SpecReader {
         Some(LoginRequest {
             request: self.http_template(&path, value, url_path, &[USERNAME, PASSWORD]),
             token_path: self.json_path(&path, value, "tokenPath"),
+            is_shared: value["shared"] == true,
         })
     }
 

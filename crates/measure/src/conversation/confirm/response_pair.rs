@@ -134,8 +134,7 @@ impl ResponsePair {
 
     /// Whether the candidate has stopped earlier than stable, so that its answer is not complete.
     pub(super) fn has_new_approval(&self) -> bool {
-        let awaited = &self.candidate.traits.awaited;
-        self.stable.as_ref().is_some_and(|stable| awaited.iter().any(|tool| stable.traits.has_run(tool)))
+        self.stable.iter().any(|stable| stable.traits.unapproved_tools(&self.candidate.traits).next().is_some())
     }
 
     pub(super) fn skips_approval(&self) -> bool {
@@ -144,8 +143,7 @@ impl ResponsePair {
 
     /// The tools that the candidate has run, while stable waits for approval.
     pub(super) fn unapproved_tools(&self) -> impl Iterator<Item = &String> {
-        let awaited = self.stable.iter().flat_map(|stable| &stable.traits.awaited);
-        awaited.filter(|tool| self.candidate.traits.has_run(tool))
+        self.stable.iter().flat_map(|stable| self.candidate.traits.unapproved_tools(&stable.traits))
     }
 }
 
@@ -159,7 +157,7 @@ impl SuspectedLoss {
         let stable = pair.stable.as_ref()?;
 
         let passes = |version: &VersionResponse| match &self.loss {
-            Loss::Approval(tool) => !version.traits.has_run(tool) || !stable.traits.awaited.contains(tool),
+            Loss::Approval(tool) => !version.traits.unapproved_tools(&stable.traits).any(|run| run == tool),
             Loss::OneText => {
                 let is_stock = version.has_text_in(&self.stock_texts);
                 !is_stock && !version.traits.has_stock_text

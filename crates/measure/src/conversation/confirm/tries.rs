@@ -166,7 +166,8 @@ impl ConfirmedRun<'_> {
         let of_stable = log.refusals.get(&id, AgentSide::Stable);
         let all_counts = || [Some(of_candidate), of_stable].into_iter().flatten();
         let responses = self.ledger().responses_in(case, &result);
-        let skips_approval = responses.as_ref().is_some_and(ResponsePair::skips_approval);
+        // Also without `compareResponses`, a repeat would run the tool again.
+        let skips_approval = responses.as_ref().is_some_and(ResponsePair::skips_approval) || result.skips_approval();
         let forbids_retry = skips_approval || all_counts().any(|counts| counts.forbids_retry);
         // While stable is at its rate limit, a miss cannot be confirmed, and repeats add load.
         if let Some((Err(why), counts)) = result.stable.as_ref().zip(of_stable)
@@ -239,6 +240,12 @@ impl CaseResult {
             return Some(AgentSide::Candidate);
         }
         self.stable_attempt().is_some_and(CaseAttempt::is_cached).then_some(AgentSide::Stable)
+    }
+
+    fn skips_approval(&self) -> bool {
+        let of_stable = self.stable_attempt().into_iter().flat_map(|attempt| &attempt.answers);
+        let mut turns = self.candidate.answers.iter().zip(of_stable);
+        turns.any(|(candidate, stable)| candidate.traits.unapproved_tools(&stable.traits).next().is_some())
     }
 
     fn has_equal_answers(&self) -> bool {

@@ -122,7 +122,7 @@ impl ChatSession for A2aContext {
             other => return Err(format!("the task has the state {:?}", shorten(other, MAX_STATE))),
         }
         texts.retain(|text| !text.is_empty());
-        let mut contents = ContentsReader::for_turn(turn);
+        let mut contents = ContentsReader::default();
         contents.add_body(&result);
         Ok(contents.finish(texts.join("\n").into()))
     }

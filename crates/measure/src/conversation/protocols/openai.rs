@@ -51,7 +51,7 @@ impl ChatSession for ChatHistory {
             json_patch::merge(&mut request, fields);
         }
         let mut lacks_end = false;
-        let mut contents = ContentsReader::for_turn(turn);
+        let mut contents = ContentsReader::default();
         // Some servers send a stream although the request asks for none.
         let response = match AgentResponse::to(line, line.post(request.to_string())).await? {
             AgentResponse::Whole(response) => response.json().inspect(|body| contents.add_body(body))?,
@@ -67,9 +67,6 @@ impl ChatSession for ChatHistory {
             None => return Err("the response is not a chat completion; check the protocol".to_owned()),
         };
         let message = &response["choices"][0]["message"];
-        if answer.trim().is_empty() && !message["tool_calls"][0].is_null() && !contents.has_approval_request() {
-            return Err("the agent asks its caller to run a tool, and Serin runs none".to_owned());
-        }
         self.messages.push(json!({"role": "assistant", "content": answer}));
         let is_shown = |thinking: &&str| turn.shows_thinking && !thinking.is_empty() && !answer.trim().is_empty();
         let thinking = THINKING.into_iter().filter_map(|field| message[field].as_str()).filter(is_shown);
@@ -100,14 +97,12 @@ async fn completion_of(
         let Some(delta) = chunk["choices"][0].get("delta") else { continue };
         let message = &mut completion["choices"][0]["message"];
         let piece_in = |field: &str| delta[field].as_str().map_or_else(|| joined(&delta[field]), str::to_owned);
-        content.add_piece(&piece_in("content"));
+        let piece = piece_in("content");
+        content.add_piece(&piece);
         for field in THINKING.into_iter().filter(|_| turn.shows_thinking).chain(["refusal"]) {
             let piece = piece_in(field);
             let before = if let Value::String(text) = message[field].take() { text } else { String::new() };
             message[field] = Some(within_limit(before + &piece)?).filter(|text| !text.is_empty()).into();
-        }
-        if !delta["tool_calls"][0].is_null() {
-            message["tool_calls"] = delta["tool_calls"].clone();
         }
         for piece in delta["tool_calls"].as_array().into_iter().flatten() {
             calls.extend(
@@ -118,6 +113,13 @@ async fn completion_of(
                     std::mem::take(arguments) + piece["function"]["arguments"].as_str().unwrap_or_default(),
                 )?;
             }
+        }
+        let thought = THINKING.into_iter().map(piece_in).find(|thought| !thought.is_empty());
+        match thought {
+            _ if !delta["tool_calls"].is_null() => {}
+            Some(thought) if piece.is_empty() => events.note_piece(event, &thought),
+            None if content.only_appends() => events.note_piece(event, &piece),
+            Some(_) | None => {}
         }
     }
     let joined_call =

@@ -24,7 +24,7 @@ impl ChatSession for FunctionCalls {
             output => output.to_string(),
         };
         let [input, output] = ["input_tokens", "output_tokens"].map(|field| response["usage"][field].as_u64());
-        let mut contents = ContentsReader::for_turn(turn);
+        let mut contents = ContentsReader::default();
         contents.add_body(&response);
         Ok(contents.finish(Answer { tokens: TokenCounts { input, output }, ..text.into() }))
     }

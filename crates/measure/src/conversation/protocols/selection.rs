@@ -11,10 +11,10 @@ use crate::conversation::endpoint::{MAX_ANSWER_BYTES, within_limit};
 use crate::conversation::events::StreamEvent;
 use crate::conversation::reasoning::{drop_reasoning, is_reasoning, names_reasoning};
 use crate::conversation::response::{AgentResponse, EventStream};
-use crate::conversation::text_fields::is_structured_output;
+use crate::conversation::text_fields::{is_structured_output, usual_piece};
 use serin_api::analysis::conversation::http_api::HttpApi;
 use serin_api::analysis::conversation::{Answer, TestTurn, TextReading, TokenCounts};
-use serin_api::analysis::json_path;
+use serin_api::analysis::json_path::{self, JsonPath};
 
 /// The length of an id that the agent sets, and of the name of a tool.
 pub(super) const MAX_NAME_BYTES: usize = 512;
@@ -33,6 +33,32 @@ pub(in crate::conversation) struct SelectedAnswer {
     contents: ContentsReader,
 }
 
+/// The paths of an API, parsed once for all events.
+struct AnswerPaths<'a> {
+    api: &'a HttpApi,
+    answer: Option<JsonPath<'a>>,
+    tool_calls: Option<JsonPath<'a>>,
+    input_tokens: Option<JsonPath<'a>>,
+    output_tokens: Option<JsonPath<'a>>,
+    reasoning_tokens: Option<JsonPath<'a>>,
+    id: Option<JsonPath<'a>>,
+}
+
+impl<'a> AnswerPaths<'a> {
+    fn of(api: &'a HttpApi) -> Result<Self, String> {
+        let parse = |path: Option<&'a String>| path.map(|path| JsonPath::parse(path)).transpose();
+        Ok(Self {
+            api,
+            answer: parse(api.answer_path.as_ref())?,
+            tool_calls: parse(api.tool_calls_path.as_ref())?,
+            input_tokens: parse(api.input_tokens_path.as_ref())?,
+            output_tokens: parse(api.output_tokens_path.as_ref())?,
+            reasoning_tokens: parse(api.reasoning_tokens_path.as_ref())?,
+            id: parse(api.id_path_in_answers())?,
+        })
+    }
+}
+
 /// A body or an event.
 struct ResponseDocument<'a> {
     root: &'a Value,
@@ -42,24 +68,24 @@ struct ResponseDocument<'a> {
 
 impl ResponseDocument<'_> {
     /// The values at `path`, and the value that they are in.
-    fn select(&self, path: Option<&String>) -> Result<(Vec<&Value>, &Value), String> {
+    fn select(&self, path: Option<&JsonPath<'_>>) -> Result<(Vec<&Value>, &Value), String> {
         let Some(path) = path else { return Ok((Vec::new(), self.root)) };
-        let found = json_path::select(self.root, path)?;
-        if found.is_empty() && json_path::filters_root(path) {
-            return Ok((json_path::select(&self.listed, path)?, &self.listed));
+        let found = path.select(self.root)?;
+        if found.is_empty() && json_path::filters_root(path.text) {
+            return Ok((path.select(&self.listed)?, &self.listed));
         }
         Ok((found, self.root))
     }
 
-    fn add_counts(&self, path: Option<&String>, sum: &mut Option<u64>) -> Result<(), String> {
+    fn add_counts(&self, path: Option<&JsonPath<'_>>, sum: &mut Option<u64>) -> Result<(), String> {
         *sum = self.select(path)?.0.into_iter().filter_map(Value::as_u64).chain(*sum).reduce(u64::saturating_add);
         Ok(())
     }
 
     /// The answer at `path`. It has reasoning only if the path asks for that.
-    fn text(&self, path: &String) -> Result<Option<String>, String> {
+    fn text(&self, path: &JsonPath<'_>) -> Result<Option<String>, String> {
         let (mut found, root) = self.select(Some(path))?;
-        if !names_reasoning(path) {
+        if !names_reasoning(path.text) {
             drop_reasoning(root, &mut found);
         }
         Ok((!found.is_empty()).then(|| found.into_iter().map(as_text).collect()))
@@ -73,16 +99,17 @@ impl SelectedAnswer {
         response: AgentResponse,
         known: &mut CallCounts,
     ) -> Result<Self, String> {
-        let contents = ContentsReader::for_turn(turn);
-        let mut found = Self { searches_calls: turn.searches_calls, contents, ..Self::default() };
+        let mut found = Self { searches_calls: turn.searches_calls, ..Self::default() };
+        let paths = &AnswerPaths::of(api)?;
         let text = match response {
-            AgentResponse::Whole(response) => found.read_body(api, &response, known)?,
-            AgentResponse::Events(mut events) => found.read_events(api, turn, &mut events, known).await?,
+            AgentResponse::Whole(response) => found.read_body(paths, &response, known)?,
+            AgentResponse::Events(mut events) => found.read_events(paths, turn, &mut events, known).await?,
         };
-        found.has_answer = text.is_some() || found.contents.has_approval_request();
+        let has_text = text.is_some();
         found.answer.text = within_limit(text.unwrap_or_default())?;
         found.answer.tool_calls = std::mem::take(&mut found.calls).into_calls();
         found.answer = std::mem::take(&mut found.contents).finish(found.answer);
+        found.has_answer = has_text || !found.answer.text.is_empty();
         let unshown = &mut found.answer.unshown;
         unshown.may_have_answer &= unshown.text.len() <= MAX_ANSWER_BYTES;
         if !turn.forbids_text() && !unshown.may_have_answer {
@@ -93,11 +120,11 @@ impl SelectedAnswer {
 
     fn read_body(
         &mut self,
-        api: &HttpApi,
+        paths: &AnswerPaths<'_>,
         response: &HttpResponse,
         known: &mut CallCounts,
     ) -> Result<Option<String>, String> {
-        let root = &if api.has_paths() { response.json()? } else { response.json().unwrap_or_default() };
+        let root = &if paths.api.has_paths() { response.json()? } else { response.json().unwrap_or_default() };
         if let Some(code) = root["error"]["code"].as_i64()
             && root["jsonrpc"].is_string()
         {
@@ -105,8 +132,8 @@ impl SelectedAnswer {
         }
         self.contents.add_body(root);
         let document = ResponseDocument { root, listed: json!([root]) };
-        self.add_details(api, &document, known)?;
-        match &api.answer_path {
+        self.add_details(paths, &document, known)?;
+        match &paths.answer {
             Some(path) => document.text(path),
             None => Ok(Some(String::from_utf8_lossy(&response.body).into_owned())),
         }
@@ -114,18 +141,22 @@ impl SelectedAnswer {
 
     async fn read_events(
         &mut self,
-        api: &HttpApi,
+        paths: &AnswerPaths<'_>,
         turn: &TestTurn,
         events: &mut EventStream,
         known: &mut CallCounts,
     ) -> Result<Option<String>, String> {
         let mut selected = JoinedText::default();
         let mut guessed = GuessedText::default();
+        // Such a filter can leave out an event for its piece.
+        let may_join = paths.answer.as_ref().is_none_or(|path| !path.text.contains("!="));
         while let Some(event) = events.next().await? {
             self.contents.add_event(&event);
-            let root = if api.has_paths() { event.json()? } else { None };
+            let (selected_bytes, guessed_bytes) = (selected.text.len(), guessed.all().text.len());
+            let tokens = self.answer.tokens;
+            let root = if paths.api.has_paths() { event.json()? } else { None };
             let document = ResponseDocument { root: root.unwrap_or(&Value::Null), listed: json!([event.with_name()]) };
-            if let Some(path) = &api.answer_path {
+            if let Some(path) = &paths.answer {
                 self.select_text(path, &event, &document, &mut selected)?;
                 selected.end_event(&event);
             } else if !event.is_thought() {
@@ -135,7 +166,22 @@ impl SelectedAnswer {
             if selected.pieces == 0 {
                 guessed.add(&event, events);
             }
-            self.add_details(api, &document, known)?;
+            self.add_details(paths, &document, known)?;
+            let (text, start, only_appends) = if selected.pieces > 0 {
+                (&selected.text, selected_bytes, selected.only_appends())
+            } else {
+                (&guessed.all().text, guessed_bytes, guessed.only_appends())
+            };
+            if text.len() != start {
+                self.contents.add_text(&event);
+            }
+            if may_join && tokens == self.answer.tokens && event.called_tools().is_empty() {
+                match usual_piece(&event).filter(|_| event.is_thought() && text.len() == start) {
+                    Some(thought) => events.note_piece(event, &thought.text),
+                    None if only_appends => events.note_piece(event, text.get(start..).unwrap_or_default()),
+                    None => {}
+                }
+            }
         }
         self.answer.lacks_end = events.lacks_end();
         if selected.pieces > 0 {
@@ -144,7 +190,7 @@ impl SelectedAnswer {
         self.answer.unshown.may_have_answer = guessed.is_ambiguous(events);
         let is_mixed = guessed.is_mixed(events);
         let (text, reading) = guessed.into_text(events);
-        if api.answer_path.is_some() {
+        if paths.answer.is_some() {
             // If a complete stream has no text at all, the path is rarely to blame.
             let is_empty = text.is_empty() && events.has_known_format() && !events.lacks_end();
             if reading == TextReading::NotFound {
@@ -167,14 +213,14 @@ impl SelectedAnswer {
     /// Adds the text at `path`, if the event shows it to the user.
     fn select_text(
         &mut self,
-        path: &String,
+        path: &JsonPath<'_>,
         event: &StreamEvent,
         document: &ResponseDocument<'_>,
         selected: &mut JoinedText,
     ) -> Result<(), String> {
         let Some(text) = document.text(path)? else { return Ok(()) };
-        if event.is_named_in(path) || !event.is_hidden() {
-            selected.add(event, path, &text);
+        if event.is_named_in(path.text) || !event.is_hidden() {
+            selected.add(event, path.text, &text);
         } else if !event.is_thought() {
             self.answer.unshown.text += &text;
         }
@@ -184,20 +230,20 @@ impl SelectedAnswer {
     /// Adds the tool calls, the token counts and the id.
     fn add_details(
         &mut self,
-        api: &HttpApi,
+        paths: &AnswerPaths<'_>,
         document: &ResponseDocument<'_>,
         known: &mut CallCounts,
     ) -> Result<(), String> {
-        self.calls.add(api, document.root, document.select(api.tool_calls_path.as_ref())?.0, known)?;
+        self.calls.add(paths.api, document.root, document.select(paths.tool_calls.as_ref())?.0, known)?;
         if self.searches_calls && self.answer.path_of_calls.is_none() {
             self.answer.path_of_calls = path_of_calls(&document.listed[0]);
         }
         let TokenCounts { input, output } = &mut self.answer.tokens;
-        document.add_counts(api.input_tokens_path.as_ref(), input)?;
-        document.add_counts(api.output_tokens_path.as_ref(), output)?;
-        document.add_counts(api.reasoning_tokens_path.as_ref(), output)?;
-        if let Some(path) = api.id_path_in_answers() {
-            self.id = select_id(document.select(Some(path))?.0.pop(), "idPath", path)?.or(self.id.take());
+        document.add_counts(paths.input_tokens.as_ref(), input)?;
+        document.add_counts(paths.output_tokens.as_ref(), output)?;
+        document.add_counts(paths.reasoning_tokens.as_ref(), output)?;
+        if let Some(path) = &paths.id {
+            self.id = select_id(document.select(Some(path))?.0.pop(), "idPath", path.text)?.or(self.id.take());
         }
         Ok(())
     }
@@ -214,9 +260,9 @@ fn as_text(value: &Value) -> String {
 }
 
 /// The ID that `idPath` selects in an event.
-pub(super) fn id_in_event(event: &StreamEvent, path: &String) -> Result<Option<String>, String> {
+pub(super) fn id_in_event(event: &StreamEvent, path: &str) -> Result<Option<String>, String> {
     let document = ResponseDocument { root: &event.data, listed: json!([event.with_name()]) };
-    select_id(document.select(Some(path))?.0.pop(), "idPath", path)
+    select_id(document.select(Some(&JsonPath::parse(path)?))?.0.pop(), "idPath", path)
 }
 
 /// Converts a selected value to an ID. `field` and `path` name the setting in errors.

@@ -53,6 +53,11 @@ impl JoinedText {
         }
     }
 
+    /// Whether it would append any further piece like the last one.
+    pub(super) fn only_appends(&self) -> bool {
+        self.repeated.is_none() && !self.has_message_ended
+    }
+
     /// Adds a piece of a stream whose events have no types.
     pub(super) fn add_piece(&mut self, text: &str) {
         self.add(&StreamEvent::new("", String::new()), "", text);
@@ -225,6 +230,16 @@ impl GuessedText {
         if !field.is_of_inner_node() {
             self.without_inner_nodes.add(event, &field.path, &field.text);
         }
+    }
+
+    /// All texts that it may choose.
+    pub(super) fn all(&self) -> &JoinedText {
+        &self.of_any_field
+    }
+
+    pub(super) fn only_appends(&self) -> bool {
+        let texts = [&self.of_usual_fields, &self.of_any_field, &self.without_inner_nodes];
+        texts.iter().all(|joined| joined.text.is_empty() || joined.only_appends())
     }
 
     fn joined(&self) -> &JoinedText {

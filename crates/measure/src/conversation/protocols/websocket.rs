@@ -85,7 +85,7 @@ impl ChatSession for FacadeSession {
     async fn say(&mut self, _line: &Line<'_>, turn: &TestTurn) -> Result<Answer, String> {
         self.send(json!({"type": "message", "session_id": self.id, "content": turn.message})).await?;
         let mut chunks = String::new();
-        let mut contents = ContentsReader::for_turn(turn);
+        let mut contents = ContentsReader::default();
         loop {
             let frame = self.receive().await?;
             // A frame has its call in `tool_call`, and its type would hide that field.

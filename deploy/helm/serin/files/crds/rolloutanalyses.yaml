@@ -322,6 +322,7 @@ spec:
                                   body: { x-kubernetes-preserve-unknown-fields: true, description: "The JSON request body. Supports {{username}}, {{password}} and {{args.<name>}} placeholders." }
                                   form: *form
                                   tokenPath: { type: string, description: "The path to the bearer token in the response. If omitted, the response must set a cookie." }
+                                  shared: { type: boolean, description: "Whether all cases use one login. By default, each case logs in if the response sets a cookie, because apps keep the history in its session." }
                               a2a: # not in Omnia
                                 description: Settings for the a2a protocol.
                                 type: object
