@@ -403,7 +403,7 @@ fn a_report_is_written_without_holding_it_in_memory() {
 fn check_and_eval_say_what_becomes_of_recorded_conversations() {
     let (directory, (_agent, url)) = (tempfile::tempdir().unwrap(), saying("Fine"));
     let message = |role: &str| json!({"role": role, "content": format!("private text of the {role}")});
-    let asked = json!({"messages": [message("user"), message("assistant"), message("user")]});
+    let asked = json!({"messages": [message("user"), message("assistant"), message("user"), message("assistant")]});
     let action = json!({"messages": [{"role": "user", "content": "private action"}, message("tool")]});
     let checked = json!({"turns": [{"message": "Hi", "assert": [{"type": "contains", "value": "Fine"}]}]});
     let conversation = json!({
@@ -414,9 +414,9 @@ fn check_and_eval_say_what_becomes_of_recorded_conversations() {
     let metadata = json!({"name": "real", "namespace": "shop"});
     let metric = json!({"name": "m", "interval": "1m", "count": 1, "successCondition": "result[0] >= 1", "provider": {"conversation": conversation}});
     let template = json!({"apiVersion": "omnia.altairalabs.ai/v1alpha1", "kind": "RolloutAnalysis", "metadata": metadata, "spec": {"metrics": [metric]}});
-    let questions = String::from_iter(
-        (0..20).map(|number| format!("\n{}", json!({"messages": [{"role": "user", "content": number.to_string()}]}))),
-    );
+    let questions = String::from_iter((0..20).map(|number| {
+        format!("\n{}", json!({"messages": [{"role": "user", "content": number.to_string()}, message("assistant")]}))
+    }));
     let data = json!({"r.jsonl": format!("{asked}\n{action}\n{checked}{questions}")});
     let config_map = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data});
     fs::write(directory.path().join("real.yaml"), format!("{template}\n---\n{config_map}\n")).unwrap();

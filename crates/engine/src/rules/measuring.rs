@@ -326,6 +326,10 @@ pub(super) fn find_template<'a>(agent: &'a AgentContext<'_>, step: &AnalysisStep
         let request = conversation_request(agent, metric, query, None);
         if let Some(tests) = request.map_err(|why| format!("{}: {why}", metric.name))?.config_map {
             version = version.with(tests.at("/data"));
+            // Only a ConfigMap that has this field may get another digest than in earlier releases.
+            if let Some(files) = tests.at("/binaryData").filter(|files| files.is_object()) {
+                version = version.with(files);
+            }
         }
     }
     Ok(FoundTemplate { object: template, version, metrics })

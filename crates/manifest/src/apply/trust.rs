@@ -25,7 +25,7 @@ impl<'a> SourceViews<'a> {
         let manifest = desired.objects.get(&key).map(|manifest| manifest.object());
         let manifest = manifest.ok_or_else(|| format!("{kind} {name:?}: the manifest in git is invalid"))?;
         let mut trusted = Object::clone(&live);
-        for path in [["spec"].as_slice(), &["data"], &["metadata", "annotations"]] {
+        for path in [["spec"].as_slice(), &["data"], &["binaryData"], &["metadata", "annotations"]] {
             trusted.set(path, manifest.at(&format!("/{}", path.join("/"))).cloned().unwrap_or_default());
         }
         Ok(Arc::new(trusted))

@@ -131,7 +131,7 @@ fn check_config_map(
     let fields = text.as_deref().and_then(|text| FileFields::read(&manifest.file, text));
     let place = |found: Diagnostic| {
         let file = found.file.as_str().to_owned();
-        place_in_config_map(vec![found], manifest, (&file, file_text(&config_map, &file)), fields.as_ref())
+        place_in_config_map(vec![found], manifest, (&file, file_text(&config_map, &file).as_deref()), fields.as_ref())
     };
     found.into_iter().flat_map(place).collect()
 }

@@ -45,7 +45,7 @@ pub fn read_cases(query: &ConversationQuery, config_map: Option<&Object>) -> Res
 /// Real questions are seldom in git, so `serin check` does not show the hints for their files.
 fn for_status(found: &Diagnostic) -> String {
     match &found.hint {
-        Some(hint) if has_ending(found.file.as_str(), &[".jsonl", ".txt"]) => {
+        Some(hint) if has_ending(found.file.as_str(), &[".jsonl", ".ndjson", ".txt"]) => {
             format!("{found}; {}", without_controls(hint))
         }
         Some(_) | None => found.to_string(),
@@ -59,7 +59,7 @@ pub fn file_notes(query: &ConversationQuery, config_map: &Object) -> Vec<String>
     let is_used = |variable: &str| all_files.contains(&["{{", &variable.replace(' ', "")].concat());
     let mut notes = Vec::new();
     for file in test_files::read(config_map, key).unwrap_or_default().keys().filter(|file| has_ending(file, &TABLES)) {
-        for note in csv_tests::header_notes(file_text(config_map, file).unwrap_or_default(), is_used) {
+        for note in csv_tests::header_notes(&file_text(config_map, file).unwrap_or_default(), is_used) {
             notes.push(format!("{}: {file}:{note}", config_map.key()));
         }
     }

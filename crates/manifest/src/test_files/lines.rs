@@ -20,9 +20,17 @@ use serin_base::text::some_of;
 /// `request` have another meaning, and can contain users' text.
 const OWN_FIELDS: [&str; 3] = ["assert", "required", "confirm"];
 
-/// A key that only a file of tests has, in YAML or JSON.
-static TEST_KEY: LazyLock<Regex> =
-    LazyLock::new(|| Regex::new(r#"(?m)(^|\{)[ \t-]*"?(tests|turns|vars|assert)"?:"#).expect("a valid pattern"));
+/// A test has one of these fields, or none but `description`.
+const TEST_FIELDS: [&str; 7] = ["turns", "goal", "vars", "assert", "provider", "options", "$ref"];
+
+/// What spreadsheets and people write above a list of questions.
+const HEADERS: [&str; 6] = ["question", "message", "prompt", "input", "query", "querie"];
+
+/// A key that only a file of tests has, in YAML or JSON. In a question, words follow the colon.
+static TEST_KEY: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(r#"(?m)(^|\{)[ \t-]*"?(tests|turns|vars|assert)"?:[ \t]*(\r?$|[\[{#&*"']|file:)"#)
+        .expect("a valid pattern")
+});
 
 /// Why a line does not become a case.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,6 +41,7 @@ enum SkipReason {
     NoText,
     TooLong,
     Duplicate,
+    Comment,
 }
 
 impl SkipReason {
@@ -44,16 +53,20 @@ impl SkipReason {
             Self::NoText => "a message of the user is missing or empty".to_owned(),
             Self::TooLong => format!("a message has more than {} KiB", MAX_TEXT_BYTES / 1024),
             Self::Duplicate => "an earlier line asks the same".to_owned(),
+            Self::Comment => "it is a comment or a header".to_owned(),
         }
     }
 
     fn hint(self) -> &'static str {
         match self {
             Self::ToolCall => "if the tool is safe to call again, move the question to a .txt file",
-            Self::NoAnswer => "export the answers too, or set `confirm` in a line that is safe to send",
+            Self::NoAnswer => {
+                "export the answers too, or set `confirm` in a line that is safe to send, or use a .txt file"
+            }
             Self::Attachment | Self::NoText => "write the user's text in `content`",
             Self::TooLong => "shorten the message",
             Self::Duplicate => "remove the line",
+            Self::Comment => "write one question in each line",
         }
     }
 }
@@ -70,12 +83,11 @@ pub(super) struct LineFile<'a> {
 impl<'a> LineFile<'a> {
     /// Reads the file `key`. `None`: it has another format.
     pub(super) fn read(config_map: &Object, key: &'a str) -> Option<Result<Self, Diagnostic>> {
-        let text = file_text(config_map, key)?;
+        let text = &*file_text(config_map, key)?;
         let mut file = Self { key, tests: Vec::new(), questions: BTreeSet::new(), skipped: BTreeMap::new() };
         let is_text = has_ending(key, &[".txt"]);
-        let read = if has_ending(key, &[".jsonl"]) || is_text && starts_with_recording(text) {
-            let actions = questions_with_calls(text);
-            filled_lines(text).try_for_each(|(at, line)| file.add_json(at, line, &actions))
+        let read = if has_ending(key, &[".jsonl", ".ndjson"]) || starts_with_record(text) {
+            file.add_json_lines(text)
         } else if is_text && !is_yaml(config_map, text) {
             // A carriage return alone also ends a line in some editors.
             let text = text.replace("\r\n", "\n").replace('\r', "\n");
@@ -111,27 +123,38 @@ impl<'a> LineFile<'a> {
         if line.contains('\0') {
             return Err(error(at, "the line contains a NUL character").hint("save the file as UTF-8"));
         }
-        let question = UserQuestion { message: line.trim().to_owned(), history: Vec::new(), is_recorded: false };
+        let line = line.trim();
+        let word = line.trim_matches(['"', ':']).to_lowercase();
+        let is_header = self.tests.is_empty() && HEADERS.contains(&word.strip_suffix('s').unwrap_or(&word));
+        // A question can start with the number of an order, such as `#1043`.
+        let is_comment = line.strip_prefix('#').is_some_and(|rest| !rest.starts_with(|it: char| it.is_ascii_digit()));
+        if is_header || is_comment {
+            return self.skip(at, &json!({}), SkipReason::Comment);
+        }
+        let question = UserQuestion { message: line.to_owned(), history: Vec::new(), is_recorded: false };
         self.add_question(at, json!({}), &question)
     }
 
-    fn add_json(&mut self, at: Position, line: &str, actions: &BTreeSet<String>) -> Result<(), Diagnostic> {
-        let hint = "write each object on one line, as `jq -c` does";
-        let value: Value =
-            serde_json::from_str(line).map_err(|_| error(at, "the line is not valid JSON").hint(hint))?;
-        let Some(messages) = value.get("messages") else {
-            self.tests.push(Node::of_value(value, at));
-            return Ok(());
-        };
-        let test = Value::from_iter(OWN_FIELDS.into_iter().filter_map(|name| Some((name, value.get(name)?.clone()))));
-        let mut recording = Recording::read(messages).map_err(|invalid| error(at, invalid.why).hint(invalid.hint))?;
-        for turn in &mut recording.turns {
-            turn.has_called_tool |= actions.contains(&turn.message);
+    fn add_json_lines(&mut self, text: &str) -> Result<(), Diagnostic> {
+        let lines = filled_lines(text).map(|(at, line)| JsonLine::read(at, line)).collect::<Result<Vec<_>, _>>()?;
+        // A log can have several lines for a question, and only one of them shows the call.
+        let turns = lines.iter().flat_map(|line| &line.recording).flat_map(|recording| &recording.turns);
+        let actions = BTreeSet::from_iter(turns.filter(|turn| turn.has_called_tool).map(|turn| turn.message.clone()));
+        for JsonLine { at, value, recording } in lines {
+            let Some(mut recording) = recording else {
+                self.tests.push(Node::of_value(value, at));
+                continue;
+            };
+            for turn in &mut recording.turns {
+                turn.has_called_tool |= actions.contains(&turn.message);
+            }
+            let test = Value::from_iter(OWN_FIELDS.into_iter().filter_map(|it| Some((it, value.get(it)?.clone()))));
+            match last_question(recording, &value) {
+                Ok(question) => self.add_question(at, test, &question)?,
+                Err(reason) => self.skip(at, &test, reason)?,
+            }
         }
-        match last_question(recording, &value) {
-            Ok(question) => self.add_question(at, test, &question),
-            Err(reason) => self.skip(at, &test, reason),
-        }
+        Ok(())
     }
 
     fn add_question(&mut self, at: Position, mut test: Value, question: &UserQuestion) -> Result<(), Diagnostic> {
@@ -165,22 +188,44 @@ impl<'a> LineFile<'a> {
     }
 }
 
-/// The questions that led to a tool call in any line. A log can have several lines for a question.
-fn questions_with_calls(text: &str) -> BTreeSet<String> {
-    let of_line = |(_, line)| {
-        let record: Value = serde_json::from_str(line).ok()?;
-        let mut turns = Recording::read(&record["messages"]).ok()?.turns;
-        turns.last_mut()?.has_called_tool |= logged_answer(&record) == Some(LoggedAnswer::ToolCall);
-        Some(turns.into_iter().filter(|turn| turn.has_called_tool).map(|turn| turn.message))
-    };
-    filled_lines(text).filter_map(of_line).flatten().collect()
+/// A test or a recorded conversation.
+struct JsonLine {
+    at: Position,
+    value: Value,
+    recording: Option<Recording>,
 }
 
-/// The answer in the fields that an export adds to a `record`. `None`: it has no such fields.
-fn logged_answer(record: &Value) -> Option<LoggedAnswer> {
-    let added =
-        record.as_object()?.iter().filter(|(name, _)| *name != "messages" && !OWN_FIELDS.contains(&name.as_str()));
-    added.map(|(_, field)| LoggedAnswer::in_value(field)).max()
+impl JsonLine {
+    fn read(at: Position, line: &str) -> Result<Self, Diagnostic> {
+        let hint = "write each object on one line, as `jq -c` does";
+        let value: Value =
+            serde_json::from_str(line).map_err(|_| error(at, "the line is not valid JSON").hint(hint))?;
+        let Some(messages) = value.get("messages") else {
+            if is_export(&value) {
+                let hint = r#"convert the export to {"messages": [{"role": "user", "content": "..."}, {"role": "assistant", "content": "..."}]}"#;
+                return Err(error(at, "a recorded conversation needs `messages`").hint(hint));
+            }
+            return Ok(Self { at, value, recording: None });
+        };
+        let mut recording = Recording::read(messages).map_err(|invalid| error(at, invalid.why).hint(invalid.hint))?;
+        if let Some(last) = recording.turns.last_mut() {
+            last.has_called_tool |= logged_answer(&value) == LoggedAnswer::ToolCall;
+        }
+        Ok(Self { at, value, recording: Some(recording) })
+    }
+}
+
+/// Whether an object has fields, and none that a test needs.
+fn is_export(line: &Value) -> bool {
+    let names = || line.as_object().into_iter().flat_map(|fields| fields.keys());
+    names().any(|name| name != "description") && !names().any(|name| TEST_FIELDS.contains(&name.as_str()))
+}
+
+/// The answer in the fields that an export adds to a `record`.
+fn logged_answer(record: &Value) -> LoggedAnswer {
+    let fields = record.as_object().into_iter().flatten();
+    let added = fields.filter(|(name, _)| *name != "messages" && !OWN_FIELDS.contains(&name.as_str()));
+    added.map(|(_, field)| LoggedAnswer::in_value(field)).max().unwrap_or(LoggedAnswer::Missing)
 }
 
 /// The last message of the user in a `record`, with the turns before it.
@@ -190,24 +235,25 @@ fn last_question(recording: Recording, record: &Value) -> Result<UserQuestion, S
     if last.has_called_tool {
         return Err(SkipReason::ToolCall);
     }
-    // A person who has added one of Serin's fields has read the question.
-    let is_chosen = OWN_FIELDS.iter().any(|name| record.get(name).is_some());
-    if last.answer.is_empty() && !is_chosen && logged_answer(record) == Some(LoggedAnswer::Missing) {
-        return Err(SkipReason::NoAnswer);
-    }
     if recording.has_attachment {
         return Err(SkipReason::Attachment);
     }
     if history.iter().chain([&last]).any(|turn| turn.message.is_empty()) {
         return Err(SkipReason::NoText);
     }
+    // A person who has added one of Serin's fields has read the question.
+    let is_chosen = OWN_FIELDS.iter().any(|name| record.get(name).is_some());
+    if last.answer.is_empty() && !is_chosen && logged_answer(record) == LoggedAnswer::Missing {
+        return Err(SkipReason::NoAnswer);
+    }
     Ok(UserQuestion { message: last.message, history, is_recorded: true })
 }
 
 /// As questions, the lines of a misnamed log would be repeated, including those with an action.
-fn starts_with_recording(text: &str) -> bool {
+fn starts_with_record(text: &str) -> bool {
     let first = filled_lines(text).next().and_then(|(_, line)| serde_json::from_str::<Value>(line).ok());
-    first.is_some_and(|first| first["messages"].is_array())
+    let has_more_objects = filled_lines(text).nth(1).is_some_and(|(_, line)| line.starts_with('{'));
+    first.is_some_and(|first| first["messages"].is_array() || first.is_object() && has_more_objects)
 }
 
 /// Whether a `.txt` file has tests in YAML, which is how earlier releases read each such file.
@@ -221,7 +267,7 @@ fn is_yaml(config_map: &Object, text: &str) -> bool {
     };
     match parse_yaml_1_2(text).map(Node::into_value) {
         Ok(Value::Array(items)) => items.iter().all(|item| item.is_object() || item.as_str().is_some_and(names_file)),
-        Ok(value) => value.is_null() || value.get("tests").is_some(),
+        Ok(value) => value.is_null() || value["tests"].is_array() || value["tests"].as_str().is_some_and(names_file),
         Err(_) => false,
     }
 }

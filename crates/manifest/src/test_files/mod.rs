@@ -8,14 +8,18 @@ mod logged_answers;
 mod messages;
 pub(crate) mod unquoted;
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::mem;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
 
 use super::syntax::{CheckRule, Content, Diagnostic, Node, Position, parse_yaml_1_2};
 use lines::LineFile;
 use serin_api::analysis::conversation::{MAX_ALL_BYTES, included_files};
+use serin_base::encoding::decode;
 use serin_base::ids::TreePath;
 use serin_base::object::Object;
 
@@ -23,13 +27,23 @@ const SCRIPTS: [&str; 3] = [".js", ".ts", ".py"];
 const TABLES: [&str; 2] = [".csv", ".tsv"];
 const DATA: [&str; 3] = [".yaml", ".yml", ".json"];
 
-pub(super) const NOT_UTF_8: &str = "it is in binaryData; save the file as UTF-8";
+pub(super) const NOT_UTF_8: &str = "it is in binaryData, and is neither UTF-8 nor UTF-16; save the file as UTF-8";
+
+const READ_AS_YAML: &str =
+    "Serin reads this file as YAML, because it has a key such as `tests:`; in a file of questions, remove that line";
 
 /// The line between two prompts of a text file.
 const PROMPT_SEPARATOR: &str = "---";
 
-pub(super) fn file_text<'a>(config_map: &'a Object, key: &str) -> Option<&'a str> {
-    config_map.at("/data")?.get(key)?.as_str().map(without_byte_order_mark)
+/// The text of the file `key`. One in UTF-16 is in `binaryData`.
+pub(super) fn file_text<'a>(config_map: &'a Object, key: &str) -> Option<Cow<'a, str>> {
+    let entry = |map: &str| config_map.at(map)?.get(key)?.as_str();
+    if let Some(text) = entry("/data") {
+        return Some(without_byte_order_mark(text).into());
+    }
+    // kustomize breaks the lines of a long value.
+    let bytes = STANDARD.decode(entry("/binaryData")?.replace(['\r', '\n'], "")).ok()?;
+    Some(decode(&bytes).ok()?.into_owned().into())
 }
 
 /// kubectl and kustomize copy a file into a ConfigMap with its byte order mark.
@@ -86,7 +100,7 @@ impl TestFiles<'_> {
         if let Some(file) = LineFile::read(self.config_map, key) {
             return file.and_then(LineFile::into_node).map_err(|found| in_file(key, vec![found]));
         }
-        let parsed = match file_text(self.config_map, key) {
+        let parsed = match file_text(self.config_map, key).as_deref() {
             None if is_binary(self.config_map, key) => Err(error(Position::START, NOT_UTF_8)),
             None => Err(error(Position::START, "the ConfigMap has no such key in `data`")),
             Some(_) if has_ending(key, &SCRIPTS) => Err(error(Position::START, "Serin runs no scripts")),
@@ -96,7 +110,11 @@ impl TestFiles<'_> {
                 found => Err(found),
             }),
         };
-        parsed.map_err(|found| in_file(key, found))
+        let explained = |found: Diagnostic| match found.rule {
+            CheckRule::Syntax if has_ending(key, &[".txt"]) => found.hint(READ_AS_YAML),
+            _ => found,
+        };
+        parsed.map_err(|found| in_file(key, found.into_iter().map(explained).collect()))
     }
 
     /// Replaces the references in `node`, a part of the file `key`. The reader of the tests refuses
@@ -150,6 +168,7 @@ impl TestFiles<'_> {
         // A ConfigMap has no directories.
         let name = path.and_then(|path| path.rsplit('/').next()).unwrap_or_default();
         let Some(text) = file_text(self.config_map, name) else { return Ok(None) };
+        let text = &*text;
         let is = |endings: &[&str]| has_ending(name, endings);
         let value = match role {
             Role::Prompts if is(&[".txt"]) => split_prompts(text),

@@ -1,5 +1,7 @@
 //! Real questions in a text file, and recorded conversations in JSON Lines.
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
 use crate::test_files::cases::read_config_map;
@@ -7,6 +9,7 @@ use crate::{read_cases, skipped_lines};
 use serin_api::ConversationQuery;
 use serin_api::analysis::conversation::recorded::{check_draws, fit_to_protocol};
 use serin_api::analysis::conversation::{ChatProtocol, TestCase};
+use serin_base::encoding::utf16_files;
 use serin_base::object::{Kind, Object, ObjectKey};
 
 struct Files {
@@ -55,6 +58,11 @@ fn chat(messages: &[&str]) -> Value {
     json!({"messages": Value::from_iter(messages.iter().map(message))})
 }
 
+/// A question, and an answer that shows no call.
+fn answered(question: &str) -> Value {
+    chat(&[&format!("user: {question}"), "assistant: Yes."])
+}
+
 fn with(mut line: Value, name: &str, value: Value) -> Value {
     line[name] = value;
     line
@@ -72,6 +80,39 @@ fn each_line_of_a_text_file_is_a_literal_question() {
         plain.replace('\n', " \t\n"),
     ] {
         assert_eq!(Files::new(&[("q.txt", &text)]).cases(), expected, "{text:?}");
+    }
+}
+
+#[test]
+fn comments_and_a_header_are_no_questions() {
+    let files = Files::new(&[("q.txt", "# From March\nQuestions:\nBoots?\n#Socks?\ntests: are they free?\nquestion")]);
+    assert_eq!(files.cases(), ["q.txt:3 Boots?", "q.txt:5 tests: are they free?", "q.txt:6 question"]);
+    assert_eq!(files.notes(), ["q.txt: skipping lines 1, 2, 4, because it is a comment or a header"]);
+}
+
+#[test]
+fn json_lines_are_read_under_any_name() {
+    for key in ["r.ndjson", "r.json", "r.log"] {
+        let files = Files::new(&[(key, &format!("{}\n{}", answered("a"), answered("b")))]);
+        assert_eq!(files.cases(), [format!("{key}:1 a (once)"), format!("{key}:2 b (once)")]);
+    }
+}
+
+#[test]
+fn a_file_in_utf_16_has_the_same_cases() {
+    let recorded = answered("Größe?").to_string();
+    for (key, text) in
+        [("q.txt", "Größe?"), ("t.yaml", "- vars: {q: Größe?}"), ("t.csv", "question\nGröße?"), ("r.jsonl", &recorded)]
+    {
+        let mut files = Files::new(&[(key, text)]);
+        let expected = files.cases();
+        files.config_map.set(&["data"], json!({}));
+        for bytes in utf16_files(text) {
+            files.config_map.set(&["binaryData", key], STANDARD.encode(bytes));
+            assert_eq!(files.cases(), expected);
+        }
+        files.config_map.set(&["binaryData", key], STANDARD.encode(b"Gr\xf6\xdfe?"));
+        assert!(files.read().unwrap_err().contains("save the file as UTF-8"));
     }
 }
 
@@ -113,17 +154,17 @@ fn a_recorded_conversation_asks_for_its_last_answer() {
         {"role": "user", "content": "d"},
         {"role": "assistant", "content": "e", "tool_calls": [], "function_call": null},
     ]});
-    let files = Files::recorded(&[export, chat(&["user: f", "developer: x", "user: file://g"])]);
+    let files = Files::recorded(&[export, chat(&["user: f", "developer: x", "user: file://g", "assistant: h"])]);
     assert_eq!(files.cases(), ["r.jsonl:1 a\n\n{{b}} > c | d (once)", "r.jsonl:2 f\n\nfile://g (once)"]);
     assert!(files.read().unwrap()[0].turns[0].request.is_none());
 
-    let misnamed = format!("{}\n{}", chat(&["user: a"]), chat(&["user: b"]));
+    let misnamed = format!("{}\n{}", answered("a"), answered("b"));
     assert_eq!(Files::new(&[("r.txt", &misnamed)]).cases(), ["r.txt:1 a (once)", "r.txt:2 b (once)"]);
 }
 
 #[test]
 fn a_line_or_a_whole_file_can_allow_repeats() {
-    let lines = format!("{}\n{}", with(chat(&["user: a"]), "confirm", true.into()), chat(&["user: b"]));
+    let lines = format!("{}\n{}", with(answered("a"), "confirm", true.into()), answered("b"));
     assert_eq!(Files::new(&[("r.jsonl", &lines)]).cases(), ["r.jsonl:1 a", "r.jsonl:2 b (once)"]);
     let main = "{defaultTest: {confirm: true}, tests: 'file://r.jsonl'}";
     assert_eq!(Files::new(&[("main.yaml", main), ("r.jsonl", &lines)]).cases(), ["r.jsonl:1 a", "r.jsonl:2 b"]);
@@ -131,20 +172,20 @@ fn a_line_or_a_whole_file_can_allow_repeats() {
 
 #[test]
 fn lines_that_cannot_be_asked_are_skipped_with_a_note() {
-    let answered = |answer: Value| json!({"messages": [{"role": "user", "content": "Refund it"}, answer]});
+    let replied = |answer: Value| json!({"messages": [{"role": "user", "content": "Refund it"}, answer]});
     let files = Files::recorded(&[
-        chat(&["user: a"]),
+        answered("a"),
         chat(&["system: other prompt", "user: a", "assistant: b"]),
         with(chat(&["user: Refund it", "tool: ok", "assistant: Done"]), "confirm", true.into()),
         chat(&["user: Refund it", "tool: ok", "user: Thanks"]),
-        answered(json!({"role": "assistant", "tool_calls": [{}]})),
-        answered(json!({"role": "assistant", "function_call": {"name": "refund"}})),
-        answered(json!({"role": "assistant", "content": [{"type": "tool_use"}]})),
-        answered(json!({"role": "user", "content": [{"type": "tool_result"}]})),
+        replied(json!({"role": "assistant", "tool_calls": [{}]})),
+        replied(json!({"role": "assistant", "function_call": {"name": "refund"}})),
+        replied(json!({"role": "assistant", "content": [{"type": "tool_use"}]})),
+        replied(json!({"role": "user", "content": [{"type": "tool_result"}]})),
         json!({"messages": [{"role": "user", "content": [{"text": "See this"}, {"type": "image_url"}]}]}),
         chat(&["system: a"]),
         chat(&["user: a", "assistant: b", "user:  "]),
-        chat(&[&format!("user: {}", "a".repeat(17_000))]),
+        answered(&"a".repeat(17_000)),
     ]);
     assert_eq!(files.cases(), ["r.jsonl:1 a (once)"]);
     assert_eq!(
@@ -178,20 +219,21 @@ fn a_log_of_model_calls_gives_only_questions_that_got_a_text() {
         logged(&["user: a chunk"], json!({"data": [{"embedding": [0.5]}]})),
         logged(&["user: Cancel 5"], Value::Null),
         with(logged(&["user: Laces?"], Value::Null), "confirm", true.into()),
+        chat(&["user: Cancel 6"]),
     ]);
     assert_eq!(files.cases(), ["r.jsonl:1 Boots? (once)", "r.jsonl:2 Socks? (once)", "r.jsonl:10 Laces?"]);
     assert_eq!(
         files.notes(),
         [
             "r.jsonl: skipping lines 3, 4, 5, 6, 7, because the last answer called a tool",
-            "r.jsonl: skipping lines 8, 9, because the record has no answer, so the question may call a tool",
+            "r.jsonl: skipping lines 8, 9, 11, because the record has no answer, so the question may call a tool",
         ]
     );
 }
 
 #[test]
 fn an_error_has_a_line_and_a_hint_but_no_text_of_a_user() {
-    let good = chat(&["user: secret"]);
+    let good = answered("secret");
     let action = chat(&["user: secret", "tool: ok"]);
     let many = String::from_iter((0..100_000).map(|number| format!("secret {number}\n")));
     for (key, text, expected) in [
@@ -202,6 +244,13 @@ fn an_error_has_a_line_and_a_hint_but_no_text_of_a_user() {
         ("r.jsonl", format!("\n{action}"), "r.jsonl:2:1: all lines are skipped; in this line, the last answer"),
         ("r.jsonl", format!("{good}\n{}", with(action.clone(), "required", true.into())), "r.jsonl:2:1: the line has"),
         ("r.jsonl", format!("\n{}", with(good.clone(), "confirm", "yes".into())), "r.jsonl:2:1: [0].confirm: expected"),
+        (
+            "r.jsonl",
+            r#"{"id": 1, "input": "secret"}"#.to_owned(),
+            "1:1: a recorded conversation needs `messages`; convert",
+        ),
+        ("r.txt", "{\"question\": \"secret\"}\n{}".to_owned(), "1:1: a recorded conversation needs `messages`"),
+        ("q.txt", "Boots?\ntests:\nSocks?".to_owned(), "Serin reads this file as YAML"),
         ("q.txt", "s\0e\0".to_owned(), "q.txt:1:1: the line contains a NUL character; save"),
         ("q.txt", "\n".to_owned(), "q.txt:1:1: must have at least one test"),
         ("q.txt", many, "q.txt:501:1: must have at most 500 cases; keep a sample"),
@@ -222,9 +271,10 @@ fn a_file_without_assertions_gets_one_warning() {
 
 #[test]
 fn a_protocol_without_a_history_gets_each_harmless_first_message_once() {
-    let action = chat(&["user: Refund it", "tool: ok", "assistant: Done", "user: Thanks"]);
-    let longer = chat(&["user: c", "assistant: d", "user: e"]);
-    let lines = [chat(&["user: a", "assistant: b", "user: z"]), chat(&["user: a"]), longer.clone(), action.clone()];
+    let action = chat(&["user: Refund it", "tool: ok", "assistant: Done", "user: Thanks", "assistant: Bye"]);
+    let longer = chat(&["user: c", "assistant: d", "user: e", "assistant: f"]);
+    let lines =
+        [chat(&["user: a", "assistant: b", "user: z", "assistant: y"]), answered("a"), longer.clone(), action.clone()];
     let mut cases = Files::recorded(&lines).read().unwrap();
     assert_eq!(fit_to_protocol(&mut cases, &ChatProtocol::OpenAi), Ok(None));
     let note = fit_to_protocol(&mut cases, &ChatProtocol::WebSocket).unwrap().unwrap();
@@ -240,7 +290,7 @@ fn a_protocol_without_a_history_gets_each_harmless_first_message_once() {
 
 #[test]
 fn a_verdict_draws_no_recorded_conversation() {
-    let files = Files::recorded(&[chat(&["user: a"]), with(chat(&["user: b"]), "confirm", true.into())]);
+    let files = Files::recorded(&[answered("a"), with(answered("b"), "confirm", true.into())]);
     let cases = files.read().unwrap();
     assert_eq!(check_draws(&cases), Ok(()));
     assert!(check_draws(&cases[..1]).is_err());
@@ -248,6 +298,7 @@ fn a_verdict_draws_no_recorded_conversation() {
 
 #[test]
 fn an_edit_of_the_history_changes_the_digest() {
-    let digest = |answer| Files::recorded(&[chat(&["user: a", answer, "user: c"])]).read().unwrap()[0].digest();
+    let digest =
+        |answer| Files::recorded(&[chat(&["user: a", answer, "user: c", "assistant: e"])]).read().unwrap()[0].digest();
     assert_ne!(digest("assistant: b"), digest("assistant: d"));
 }
