@@ -15,6 +15,7 @@ use super::command::{self, ChildFailure, NetworkLimits};
 use super::environment::GitEnvironment;
 use super::error::{GitFailure, RepositoryError};
 use super::failure::refusal;
+use serin_base::ids::BranchName;
 use serin_base::text::one_line;
 
 /// A remote repository, and how to reach it.
@@ -90,6 +91,19 @@ impl Remote {
             return Err(git2::Error::new(ErrorCode::NotFound, ErrorClass::Odb, "objects are missing").into());
         }
         Err(self.error(&environment, failure).into())
+    }
+
+    /// Clones a branch into a `directory` of the mirror. Returns whether that has worked. A fetch
+    /// tells more about a failure.
+    pub(super) fn clone_branch(&self, mirror: &Path, branch: &BranchName, directory: &str) -> Result<bool, GitFailure> {
+        let branch = format!("--branch={branch}");
+        let mut arguments = vec!["clone", "--progress", "--bare", "--no-local", "--no-tags", "--template="];
+        arguments.extend(["--single-branch", &branch, self.address.as_str(), directory]);
+        let environment = self.environment(mirror)?;
+        match self.git(&environment, &arguments, self.first_answer()) {
+            Err(failure @ ChildFailure::TimedOut(_)) => Err(self.error(&environment, failure).into()),
+            result => Ok(result.is_ok()),
+        }
     }
 
     /// The full names of branches or tags that match a pattern such as `refs/heads/*`. Only the
@@ -201,7 +215,9 @@ impl Remote {
         match arguments {
             _ if self.address.local_path().is_none() => {}
             ["push", ..] => command.insert(2, "--receive-pack=git -c safe.directory='*' receive-pack"),
-            ["fetch" | "ls-remote", ..] => command.insert(2, "--upload-pack=git -c safe.directory='*' upload-pack"),
+            ["fetch" | "clone" | "ls-remote", ..] => {
+                command.insert(2, "--upload-pack=git -c safe.directory='*' upload-pack");
+            }
             _ => {}
         }
         let limits = (first_output, self.limits.total);

@@ -106,8 +106,16 @@ impl MirrorDirectory {
     pub(super) fn end_history_at(&self, commits: &[Oid]) -> io::Result<()> {
         let mut ends: BTreeSet<String> = self.ends_of_history().lines().map(str::to_owned).collect();
         ends.extend(commits.iter().map(Oid::to_string));
+        self.set_ends_of_history(ends.iter().map(String::as_str).collect())
+    }
+
+    pub(super) fn set_ends_of_history(&self, ends: Vec<&str>) -> io::Result<()> {
+        // For git, even an empty file makes a repository shallow.
+        if ends.is_empty() {
+            return if self.path.join(SHALLOW).exists() { fs::remove_file(self.path.join(SHALLOW)) } else { Ok(()) };
+        }
         let new = self.path.join("serin-shallow");
-        fs::write(&new, ends.iter().map(|end| format!("{end}\n")).collect::<String>())?;
+        fs::write(&new, ends.join("\n") + "\n")?;
         fs::rename(new, self.path.join(SHALLOW))
     }
 

@@ -11,6 +11,7 @@
 mod calls;
 mod directory;
 mod garbage;
+mod history;
 mod proposals;
 mod refs;
 mod remote;

@@ -103,13 +103,6 @@ impl MirrorStore {
         if self.directory.can_be_shallow() { Depth::Tip } else { Depth::Since }
     }
 
-    /// Fetches the history that a shallow mirror lacks.
-    pub(super) fn fetch_history(&self, mirror: &Repository) -> Result<(), GitFailure> {
-        let (source, target) = self.tracked_refs();
-        self.remote.fetch(mirror.path(), &source, &target, Depth::Whole)?;
-        Ok(())
-    }
-
     /// Creates commits for the followed branch, on top of `parent`.
     pub(super) fn create_config_commits(
         &self,

@@ -24,6 +24,8 @@ pub(super) struct MirrorStore {
     pub(super) writer: Arc<tokio::sync::Mutex<()>>,
     /// The mirror was replaced, and lacks commits that callers know.
     is_incomplete: AtomicBool,
+    /// Whether this process has tried a clone for the history.
+    pub(super) has_cloned: AtomicBool,
     /// Branches that were fetched or published, beside the revision. A new mirror needs them too.
     pub(super) branches: Mutex<BTreeSet<BranchName>>,
 }
@@ -37,6 +39,7 @@ impl MirrorStore {
             directory,
             writer: Arc::default(),
             is_incomplete: AtomicBool::new(false),
+            has_cloned: AtomicBool::new(false),
             branches: Mutex::default(),
         };
         store.open_or_create().map_err(|failure| store.error(failure))?;
