@@ -170,6 +170,7 @@ const PURE_LIBRARIES: &[&str] = &[
     "std::str",
     "std::sync::Arc",
     "std::sync::LazyLock",
+    "std::sync::OnceLock",
     "std::time::Duration",
     "askama",
     "base64",

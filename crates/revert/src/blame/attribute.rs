@@ -149,7 +149,7 @@ impl GuiltyCommits {
                 || app.change.has_keys_of(edit)
                 || app.change.has_entry(&self.files[&edit.place.file])
         };
-        let edits = without_companions(edits_in(&self.files), |edit| {
+        let edits = without_companions(self.edits.clone(), |edit| {
             let file = &edit.place.file;
             let has_no_effect =
                 self.unread.contains(file) || is_never_deployed(file) || restates_pods(edit, &app.change);

@@ -28,7 +28,7 @@ impl ChangedPaths<'_> {
     ) -> Result<PathCommit, RepositoryError> {
         let mut changed = self.blobs_between(before, commit).await?;
         changed.retain(|file, _| is_wanted(file));
-        let unread = PathCommit { commit: commit.clone(), files: None };
+        let unread = PathCommit::new(commit.clone(), None);
         if changed.len() > MAX_FILES {
             return Ok(unread);
         }
@@ -46,7 +46,7 @@ impl ChangedPaths<'_> {
             }
             files.insert(file, change);
         }
-        Ok(PathCommit { files: Some(files), ..unread })
+        Ok(PathCommit::new(unread.commit, Some(files)))
     }
 
     /// All files that differ between two commits, without their content.

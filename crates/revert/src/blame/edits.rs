@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use serde_json::Value;
 use similar::{ChangeTag, TextDiff};
 
 use super::overrides::is_override_file;
+use super::words::WordChange;
 use serin_base::ids::{CommitSha, TreePath};
 use serin_base::object::ObjectKey;
 use serin_base::object::fields::changed_leaves;
@@ -16,6 +17,10 @@ use serin_manifest::is_manifest;
 
 /// Name prefixes of documentation files, which no tool renders into a pod.
 const DOCUMENTATION: [&str; 6] = ["README", "CHANGELOG", "LICENSE", "NOTES.txt", "UPGRADING", "values.schema.json"];
+
+/// A map with more edits was generated again, and counts as one value. The search compares each
+/// edit with all others.
+const MAX_EDITS_OF_VALUE: usize = 500;
 
 /// The content of a file. `None`: the file does not exist.
 pub type FileText = Option<Arc<[u8]>>;
@@ -31,11 +36,16 @@ pub struct PathCommit {
     pub commit: CommitSha,
     /// `None`: the changed files are too many or too large.
     pub files: Option<BTreeMap<TreePath, FileChange>>,
+    edits: OnceLock<Vec<CommitEdit>>,
 }
 
 impl PathCommit {
+    pub fn new(commit: CommitSha, files: Option<BTreeMap<TreePath, FileChange>>) -> Self {
+        Self { commit, files, edits: OnceLock::new() }
+    }
+
     pub fn edits(&self) -> Vec<CommitEdit> {
-        self.files.as_ref().map(edits_in).unwrap_or_default()
+        self.edits.get_or_init(|| self.files.as_ref().map(edits_in).unwrap_or_default()).clone()
     }
 }
 
@@ -66,14 +76,29 @@ pub struct EditPlace {
 }
 
 /// One changed value. A list without names and a text are each one value. Null: it is missing.
-#[derive(Clone, PartialEq)]
+#[derive(Clone)]
 pub struct CommitEdit {
     pub place: EditPlace,
     pub(crate) old: Value,
     pub new: Value,
+    /// Most rules ask for them, and a value can have 50 000.
+    words: Arc<OnceLock<WordChange>>,
+}
+
+impl PartialEq for CommitEdit {
+    fn eq(&self, other: &Self) -> bool {
+        self.place == other.place && self.old == other.old && self.new == other.new
+    }
 }
 
 impl CommitEdit {
+    pub(super) fn between(place: EditPlace, old: Value, new: Value) -> Self {
+        Self { place, old, new, words: Arc::default() }
+    }
+
+    pub(super) fn words(&self) -> &WordChange {
+        self.words.get_or_init(|| WordChange::of_edit(self, str::to_owned))
+    }
     /// Whether it changes several lines of a text, or several fields in a list.
     pub(super) fn has_several_parts(&self) -> bool {
         let lines = TextDiff::from_lines(self.old.as_str().unwrap_or_default(), self.new.as_str().unwrap_or_default());
@@ -84,7 +109,8 @@ impl CommitEdit {
     /// Two edits of a list or of a long text may have nothing to do with each other.
     pub(super) fn is_scalar(&self) -> bool {
         let is_long = |value: &Value| value.is_array() || value.as_str().is_some_and(|text| text.contains('\n'));
-        !self.place.keys.is_empty() && !is_long(&self.old) && !is_long(&self.new)
+        let is_generated = self.old.is_object() && self.new.is_object();
+        !self.place.keys.is_empty() && !is_generated && !is_long(&self.old) && !is_long(&self.new)
     }
 
     /// Whether it is the `inner` edit, in a file that may have more keys around it.
@@ -126,6 +152,11 @@ impl EditPlace {
         file_name(&self.file)
     }
 
+    /// Whether it is the `other` place, or one of them contains the other.
+    pub(super) fn overlaps(&self, other: &Self) -> bool {
+        self.is_in_document_of(other) && self.keys.iter().zip(&other.keys).all(|(own, other)| own == other)
+    }
+
     pub(super) fn is_in_document_of(&self, other: &Self) -> bool {
         self.file == other.file && self.document == other.document
     }
@@ -155,7 +186,7 @@ pub(super) fn edits_between(file: &TreePath, before: &FileText, after: &FileText
     let place = |document| EditPlace { file: file.clone(), document, keys: Vec::new() };
     let Some((old, new)) = documents(file, before.as_deref()).zip(documents(file, after.as_deref())) else {
         let value = |text: &FileText| Value::from(text.as_deref().map(String::from_utf8_lossy));
-        return vec![CommitEdit { place: place(DocumentName::default()), old: value(before), new: value(after) }];
+        return vec![CommitEdit::between(place(DocumentName::default()), value(before), value(after))];
     };
     for name in BTreeSet::from_iter(old.keys().chain(new.keys())) {
         add_edits(place(name.clone()), old.get(name), new.get(name), &mut edits);
@@ -177,15 +208,22 @@ fn add_edits(place: EditPlace, old: Option<&Value>, new: Option<&Value>, edits: 
     if old == new {
         return;
     }
-    let Some((old_parts, new_parts)) = parts(old).zip(parts(new)).filter(|(old, new)| old != new) else {
-        edits.push(CommitEdit { place, old: old.cloned().unwrap_or_default(), new: new.cloned().unwrap_or_default() });
-        return;
-    };
-    for key in BTreeSet::from_iter(old_parts.keys().chain(new_parts.keys())) {
-        let mut below = place.clone();
-        below.keys.push((*key).to_owned());
-        add_edits(below, old_parts.get(key).copied(), new_parts.get(key).copied(), edits);
+    let first = edits.len();
+    if let Some((old_parts, new_parts)) = parts(old).zip(parts(new)).filter(|(old, new)| old != new) {
+        for key in BTreeSet::from_iter(old_parts.keys().chain(new_parts.keys())) {
+            if edits.len() - first > MAX_EDITS_OF_VALUE {
+                break;
+            }
+            let mut below = place.clone();
+            below.keys.push((*key).to_owned());
+            add_edits(below, old_parts.get(key).copied(), new_parts.get(key).copied(), edits);
+        }
+        if edits.len() - first <= MAX_EDITS_OF_VALUE {
+            return;
+        }
     }
+    edits.truncate(first);
+    edits.push(CommitEdit::between(place, old.cloned().unwrap_or_default(), new.cloned().unwrap_or_default()));
 }
 
 /// The fields of a map, or the items of a list by their unique names. `None`: it is one value.

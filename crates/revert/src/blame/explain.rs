@@ -11,7 +11,7 @@
 use std::collections::BTreeSet;
 
 use super::attribute::{FailedApp, is_description};
-use super::edits::{CommitEdit, DocumentName, edits_in};
+use super::edits::{CommitEdit, DocumentName};
 use super::identify::{GuiltyCommits, PathHistory};
 use super::inputs::{AppInputs, FileRole};
 use super::live_value::UntracedChange;
@@ -84,7 +84,7 @@ pub struct RivalRules<'a> {
 
 impl<'a> RivalRules<'a> {
     pub fn new(app: &'a FailedApp, inputs: &'a AppInputs, guilty: Option<&GuiltyCommits>) -> Self {
-        let blamed = guilty.map(|guilty| edits_in(&guilty.files)).unwrap_or_default();
+        let blamed = guilty.map(|guilty| guilty.edits.clone()).unwrap_or_default();
         let untraced = app.change.without(&blamed);
         Self { app, inputs, blamed, untraced, lacks_evidence: guilty.is_none_or(|guilty| guilty.is_inferred) }
     }

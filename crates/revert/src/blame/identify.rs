@@ -50,6 +50,8 @@ pub struct GuiltyCommits {
     pub lasting: Vec<CommitSha>,
     /// Each file without and with them.
     pub(super) files: BTreeMap<TreePath, FileChange>,
+    /// The edits in these files.
+    pub(super) edits: Vec<CommitEdit>,
     /// Their edits that show in the pods, or else all of them.
     pub(super) evidence: Vec<CommitEdit>,
     /// Their files that nothing reads.
@@ -63,13 +65,13 @@ impl GuiltyCommits {
     /// A failed value that their revert would not return to that of the last good release. `good`
     /// has the changes from that release to the failed one.
     pub fn unrestored_value(&self, good: &PathCommit) -> Option<&EditPlace> {
-        let is_unrestored = |place: &&EditPlace| {
-            let file = &place.file;
-            let Some((own, since_good)) = self.files.get(file).zip(good.files.as_ref()) else { return false };
+        let since_good = good.files.as_ref()?;
+        let unrestored = self.files.iter().flat_map(|(file, own)| {
             let good_text = since_good.get(file).map_or(&own.after, |change| &change.before);
-            edits_between(file, good_text, &own.before).iter().any(|edit| edit.place == **place)
-        };
-        self.evidence.iter().map(|edit| &edit.place).find(is_unrestored)
+            edits_between(file, good_text, &own.before)
+        });
+        let unrestored = Vec::from_iter(unrestored.map(|edit| edit.place));
+        self.evidence.iter().map(|edit| &edit.place).find(|place| unrestored.iter().any(|other| other.overlaps(place)))
     }
 }
 
@@ -116,7 +118,8 @@ impl PathHistory {
 
     fn guilty(&self, ages: &Ages, change: &LiveChange, inputs: &AppInputs) -> Option<GuiltyCommits> {
         let files = self.net_change(ages)?;
-        let (unread, read): (Vec<_>, Vec<_>) = edits_in(&files).into_iter().partition(|edit| inputs.ignores(edit));
+        let edits = if ages.len() == 1 { self.commits[*ages.first()?].edits() } else { edits_in(&files) };
+        let (unread, read): (Vec<_>, Vec<_>) = edits.iter().cloned().partition(|edit| inputs.ignores(edit));
         let (shown, others): (Vec<_>, _) = read.into_iter().partition(|edit| change.overlap(edit) > 0);
         let evidence = if shown.is_empty() { others } else { shown };
         if evidence.is_empty() {
@@ -129,6 +132,7 @@ impl PathHistory {
             lasting: self.commits_at(&lasting),
             succession: self.succession(&lasting, &evidence, inputs),
             files,
+            edits,
             evidence,
             unread: unread.into_iter().map(|edit| edit.place.file).collect(),
             is_inferred: false,
@@ -248,11 +252,14 @@ impl PathHistory {
 fn best_run(edits: &[(usize, CommitEdit)], change: &LiveChange) -> Option<EditRun> {
     let run = |newest: usize, oldest: usize| EditRun {
         ages: edits[newest..=oldest].iter().map(|(age, _)| *age).collect(),
-        edit: CommitEdit { old: edits[oldest].1.old.clone(), ..edits[newest].1.clone() },
+        edit: match (&edits[oldest].1, &edits[newest].1) {
+            (only, _) if oldest == newest => only.clone(),
+            (first, last) => CommitEdit::between(last.place.clone(), first.old.clone(), last.new.clone()),
+        },
     };
     // Of equal runs, the shortest wins, and then the newest.
     let bounds = (0..edits.len()).flat_map(|newest| (newest..edits.len()).map(move |oldest| (newest, oldest)));
     let runs = bounds.rev().map(|(newest, oldest)| run(newest, oldest));
-    runs.max_by_key(|run| (change.overlap(&run.edit), Reverse(run.ages.len())))
-        .filter(|run| change.overlap(&run.edit) > 0)
+    let shown = runs.map(|run| (change.overlap(&run.edit), run)).filter(|(overlap, _)| *overlap > 0);
+    shown.max_by_key(|(overlap, run)| (*overlap, Reverse(run.ages.len()))).map(|(_, run)| run)
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::edits::{CommitEdit, PathCommit, edits_between, edits_in};
+use super::edits::{CommitEdit, PathCommit, edits_between};
 use super::identify::{GuiltyCommits, PathHistory, Succession};
 use super::words::LiveChange;
 use serin_base::ids::{AgentKey, CommitSha};
@@ -23,7 +23,7 @@ impl PathHistory {
     /// Whether the tip has another value in place of one of the failed values.
     pub fn has_changed(&self, guilty: &GuiltyCommits) -> bool {
         let since = self.edits_since(0, guilty);
-        guilty.evidence.iter().any(|edit| since.iter().any(|later| later.place == edit.place))
+        guilty.evidence.iter().any(|edit| since.iter().any(|later| later.place.overlaps(&edit.place)))
     }
 
     fn is_undone_at(&self, age: usize, guilty: &GuiltyCommits) -> bool {
@@ -52,6 +52,7 @@ impl PathHistory {
                 commits: Vec::new(),
                 lasting: Vec::new(),
                 files: commit.files.clone()?,
+                edits: Vec::new(),
                 evidence: commit.edits().into_iter().filter(|edit| change.overlap(edit) > 0).collect(),
                 unread: BTreeSet::new(),
                 is_inferred: false,
@@ -76,10 +77,9 @@ impl PathHistory {
 
     /// The last commit of stable whose values the `guilty` commits restore.
     pub fn taken_back_by(&self, guilty: &GuiltyCommits) -> Option<&CommitSha> {
-        let edits = edits_in(&guilty.files);
         let is_taken_back = |earlier: &&PathCommit| {
             let own = earlier.edits();
-            own.iter().all(|edit| edit.is_undone_by(&edits))
+            own.iter().all(|edit| edit.is_undone_by(&guilty.edits))
                 && own.iter().any(|edit| guilty.evidence.iter().any(|shown| shown.place == edit.place))
         };
         self.commits.iter().skip(self.possible.end).find(is_taken_back).map(|earlier| &earlier.commit)

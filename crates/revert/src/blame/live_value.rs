@@ -36,14 +36,14 @@ impl LiveValue {
         let mut known = WordChange::default();
         let mut replaces_default = false;
         for edit in edits {
-            let changed = WordChange::of_edit(edit, str::to_owned);
-            if !self.may_come_from(edit, &changed) {
+            let changed = edit.words();
+            if !self.may_come_from(edit, changed) {
                 continue;
             }
             replaces_default |= edit.old.is_null() && changed.shared_with(&self.words) > 0;
             // A chart can turn a key into the name of a variable.
             let keys = BTreeSet::from_iter(edit.place.keys.iter().flat_map(|key| words(key)));
-            known = known.and(changed).and(WordChange { lost: keys.clone(), gained: keys });
+            known = known.and(changed.clone()).and(WordChange { lost: keys.clone(), gained: keys });
         }
         self.words.gained.is_subset(&known.gained) && (replaces_default || self.words.lost.is_subset(&known.lost))
     }
@@ -86,8 +86,8 @@ impl UntracedChange<'_> {
     }
 
     pub(super) fn is_touched_by(&self, edit: &CommitEdit) -> bool {
-        let changed = WordChange::of_edit(edit, str::to_owned);
-        self.0.iter().any(|value| value.words.shared_with(&changed) > 0)
+        let changed = edit.words();
+        self.0.iter().any(|value| value.words.shared_with(changed) > 0)
     }
 
     /// The fields whose values somebody has written, but not in the blamed edits.

@@ -18,7 +18,7 @@ impl PathCommit {
         for change in files.iter_mut().flat_map(BTreeMap::values_mut) {
             change.before.clone_from(&change.after);
         }
-        Self { commit: first.commit, files }
+        Self::new(first.commit, files)
     }
 }
 
@@ -54,5 +54,9 @@ pub fn rebase(commits: &mut [PathCommit]) {
     }
     for (index, _) in merged.into_values() {
         commits[index].files = None;
+    }
+    // A commit remembers the edits in its files.
+    for commit in commits {
+        *commit = PathCommit::new(commit.commit.clone(), commit.files.take());
     }
 }

@@ -20,7 +20,7 @@ impl PathHistory {
         for ParameterOverride { name, value } in ToolStatus(release).overrides() {
             let keys = name.split('.').map(str::to_owned).collect();
             let place = EditPlace { file: TreePath::new(""), document: DocumentName::default(), keys };
-            let edit = CommitEdit { place, old: Value::Null, new: value.as_str().into() };
+            let edit = CommitEdit::between(place, Value::Null, value.as_str().into());
             if change.overlap(&edit) > 0 && change.is_explained_by([&edit]) && !self.has_set(&value) {
                 names.insert(inert(&name));
             }

@@ -3,7 +3,7 @@
 //! A chart can put a value anywhere into a longer string, as a tag into an image. The words of the
 //! value survive that.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::{Arc, LazyLock};
 
 use regex::Regex;
@@ -32,23 +32,23 @@ pub(super) struct WordChange {
 
 impl WordChange {
     pub(super) fn between(old: &str, new: &str) -> Self {
-        let mut counts = BTreeMap::<String, i64>::new();
-        for (text, sign) in [(old, -1), (new, 1)] {
-            for word in words(text) {
-                *counts.entry(word).or_default() += sign;
+        let (old_text, new_text) = (without_escapes(old), without_escapes(new));
+        let removed = borrowed_words(&old_text).map(|word| (word, -1));
+        let mut signed = Vec::from_iter(removed.chain(borrowed_words(&new_text).map(|word| (word, 1))));
+        signed.sort_unstable();
+        let (mut lost, mut gained) = (Vec::new(), Vec::new());
+        for uses in signed.chunk_by(|one, other| one.0 == other.0) {
+            match uses.iter().map(|(_, sign)| sign).sum::<i64>() {
+                0 => {}
+                ..0 => lost.push(uses[0].0.to_owned()),
+                1.. => gained.push(uses[0].0.to_owned()),
             }
         }
-        counts.retain(|_, count| *count != 0);
-        if counts.is_empty() {
+        if lost.is_empty() && gained.is_empty() {
             // Only the order or the punctuation differs.
             return Self { lost: [words(old).join(" ")].into(), gained: [words(new).join(" ")].into() };
         }
-        let mut change = Self::default();
-        for (word, count) in counts {
-            let side = if count < 0 { &mut change.lost } else { &mut change.gained };
-            side.insert(word);
-        }
-        change
+        Self { lost: BTreeSet::from_iter(lost), gained: BTreeSet::from_iter(gained) }
     }
 
     /// The words of an edit, in the parts of its values that `rendered` keeps.
@@ -59,8 +59,8 @@ impl WordChange {
     }
 
     pub(super) fn and(mut self, other: Self) -> Self {
-        self.lost.extend(other.lost);
-        self.gained.extend(other.gained);
+        add_all(&mut self.lost, other.lost);
+        add_all(&mut self.gained, other.gained);
         self
     }
 
@@ -80,13 +80,28 @@ impl WordChange {
     }
 }
 
-/// A version number is one word, without its `v`.
+/// Takes the time of the smaller set.
+fn add_all(set: &mut BTreeSet<String>, mut others: BTreeSet<String>) {
+    if others.len() > set.len() {
+        std::mem::swap(set, &mut others);
+    }
+    set.extend(others);
+}
+
 pub(super) fn words(text: &str) -> Vec<String> {
-    let text = text.replace("\\n", " ");
+    borrowed_words(&without_escapes(text)).map(str::to_owned).collect()
+}
+
+fn without_escapes(text: &str) -> String {
+    text.replace("\\n", " ")
+}
+
+/// A version number is one word, without its `v`.
+fn borrowed_words(text: &str) -> impl Iterator<Item = &str> {
     let all = text.split(|letter: char| !letter.is_alphanumeric() && letter != '.').map(|word| word.trim_matches('.'));
     let is_number = |rest: &&str| rest.starts_with(|letter: char| letter.is_ascii_digit());
-    let all = all.map(|word| word.strip_prefix('v').filter(is_number).unwrap_or(word));
-    all.filter(|word| !word.is_empty()).map(str::to_owned).collect()
+    let all = all.map(move |word| word.strip_prefix('v').filter(is_number).unwrap_or(word));
+    all.filter(|word| !word.is_empty())
 }
 
 pub(super) fn is_common(word: &str) -> bool {
@@ -174,13 +189,16 @@ impl LiveChange {
 
     /// How many changed words an `edit` accounts for. 0 if it has a word that the pods lack.
     pub(super) fn overlap(&self, edit: &CommitEdit) -> usize {
-        let overlap = |words: WordChange| {
+        let overlap = |words: &WordChange| {
             // A value that has moved to another repository also loses the words that the pods keep.
             let lost = if edit.new.is_null() { &self.changed } else { &self.context };
             let fits = words.lost.is_subset(&lost.lost) && words.gained.is_subset(&self.context.gained);
-            if fits && !self.is_coincidence(edit, &words) { words.shared_with(&self.changed) } else { 0 }
+            if fits && !self.is_coincidence(edit, words) { words.shared_with(&self.changed) } else { 0 }
         };
-        let by_words = overlap(WordChange::of_edit(edit, str::to_owned)).max(overlap(Self::literal_words(edit)));
+        let mut by_words = overlap(edit.words());
+        if edit.may_have_remarks() {
+            by_words = by_words.max(overlap(&Self::literal_words(edit)));
+        }
         // A renamed key or list item keeps the words of its value.
         let mut live_edits = self.values.iter().flat_map(|value| &value.edits).chain(&self.edits);
         by_words.max(live_edits.any(|live| edit.contains(live)).into())
@@ -197,7 +215,7 @@ impl LiveChange {
 
     /// Whether the changed values have all words that an `edit` adds in both versions.
     pub(super) fn keeps_words_of(&self, edit: &CommitEdit) -> bool {
-        let added = WordChange::of_edit(edit, str::to_owned).gained;
+        let added = &edit.words().gained;
         added.is_subset(&self.context.lost) && added.is_subset(&self.context.gained)
     }
 
@@ -212,7 +230,7 @@ impl LiveChange {
 
     /// Whether an `edit` changes a word that the pods change too, among any others.
     pub(super) fn is_touched_by(&self, edit: &CommitEdit) -> bool {
-        let WordChange { lost, gained } = WordChange::of_edit(edit, str::to_owned);
+        let WordChange { lost, gained } = edit.words();
         lost.intersection(&self.changed.lost)
             .chain(gained.intersection(&self.changed.gained))
             .any(|word| !is_common(word))
@@ -238,7 +256,7 @@ impl LiveChange {
     /// Whether these `edits` have all new words of one changed value, or all edits within it.
     pub(super) fn is_explained_by<'a>(&self, edits: impl IntoIterator<Item = &'a CommitEdit>) -> bool {
         let edits = Vec::from_iter(edits);
-        let words = edits.iter().map(|edit| WordChange::of_edit(edit, str::to_owned));
+        let words = edits.iter().map(|edit| edit.words().clone());
         let words = words.fold(WordChange::default(), WordChange::and);
         self.values.iter().any(|value| !value.follows_content && (words.covers(&value.words) || value.has_only(&edits)))
     }
@@ -251,7 +269,7 @@ impl LiveChange {
 
     /// Whether these `edits` show in the changed image, and in each changed entry of a ConfigMap.
     pub(super) fn has_subject_from(&self, edits: &[CommitEdit]) -> bool {
-        let shown = Vec::from_iter(edits.iter().map(|edit| WordChange::of_edit(edit, str::to_owned)));
+        let shown = Vec::from_iter(edits.iter().map(|edit| edit.words()));
         let edits = Vec::from_iter(edits);
         let mut named = self.values.iter().filter(|value| value.is_in_subject);
         named.all(|value| value.has_only(&edits) || shown.iter().any(|words| words.shared_with(&value.words) > 0))
@@ -300,16 +318,29 @@ fn key_of(path: &str) -> String {
 }
 
 impl CommitEdit {
+    /// Whether it can have a comment, or an action of a template.
+    fn may_have_remarks(&self) -> bool {
+        fn has_mark(value: &Value) -> bool {
+            match value {
+                Value::String(text) => text.contains('#') || text.contains("{{"),
+                Value::Array(items) => items.iter().any(has_mark),
+                Value::Object(fields) => fields.values().any(has_mark),
+                Value::Null | Value::Bool(_) | Value::Number(_) => false,
+            }
+        }
+        has_mark(&self.old) || has_mark(&self.new)
+    }
+
     /// Whether it takes back exactly the words of an `earlier` edit.
     pub(super) fn is_inverse_of(&self, earlier: &Self) -> bool {
-        let own = WordChange::of_edit(self, str::to_owned);
-        let other = WordChange::of_edit(earlier, str::to_owned);
+        let own = self.words();
+        let other = earlier.words();
         own.gained == other.lost && own.lost == other.gained
     }
 
     /// Whether it has added each word that a `run` of edits adds, so that none of the others shows.
     pub(super) fn has_all_words_of(&self, run: &Self) -> bool {
-        WordChange::of_edit(self, str::to_owned).covers(&WordChange::of_edit(run, str::to_owned))
+        self.words().covers(run.words())
     }
 }
 
@@ -317,6 +348,6 @@ impl CommitEdit {
 pub(super) fn edits_of_entry(old: &str, new: &str) -> Vec<CommitEdit> {
     let file = |text: &str| Some(text.as_bytes().into());
     let mut edits = edits_between(&TreePath::new("entry.yaml"), &file(old), &file(new));
-    edits.retain(|edit| !edit.place.keys.is_empty());
+    edits.retain(|edit| !edit.place.keys.is_empty() || edit.old.is_object() && edit.new.is_object());
     edits
 }

@@ -30,7 +30,7 @@ fn history(states: &[Files], deployed: usize) -> PathHistory {
         let changed = pair.iter().flat_map(Files::keys).filter(|file| pair[0].get(*file) != pair[1].get(*file));
         let change = |file| FileChange { before: text_in(&pair[0], file), after: text_in(&pair[1], file) };
         let files = changed.map(|file| (TreePath::new(file), change(file))).collect();
-        PathCommit { commit: CommitSha::new(format!("c{}", index + 1)), files: Some(files) }
+        PathCommit::new(CommitSha::new(format!("c{}", index + 1)), Some(files))
     });
     PathHistory {
         commits: commits.collect(),
@@ -401,5 +401,35 @@ fn a_name_blocks_a_revert_only_if_the_commit_has_removed_its_definition() {
         let files = commit("app/values.yaml", own).remove(0).files.unwrap();
         let doubt = super::names::restores_removed_name(&files, &commit(file, other), &["brain".to_owned()].into());
         assert_eq!(doubt.is_some(), is_gone, "{own} and {other} in {file}");
+    }
+}
+
+#[test]
+fn a_regenerated_file_is_one_edit_wherever_git_has_it() {
+    let catalog = |version: usize, indent: &str| {
+        let extra = format!("{indent}only-in-{version}: x\n");
+        String::from_iter((0..2000).map(|number| format!("{indent}article-{number}: v{version}n{number}\n"))) + &extra
+    };
+    let live = |version| {
+        let container = json!({"name": "bot", "image": "bot:1", "envFrom": [{"configMapRef": {"name": "bot"}}]});
+        let deployment = json!({
+            "apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "bot"},
+            "spec": {"template": {"spec": {"containers": [container]}}},
+        });
+        let data = json!({"catalog.yaml": catalog(version, "")});
+        let config_map = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "bot"}, "data": data});
+        objects(&format!("{deployment}\n---\n{config_map}"))
+    };
+    let app = app("bot", &live(1), &live(2));
+    for (start, indent) in [("", ""), ("tag: 1\ncatalog:\n", "  ")] {
+        let states =
+            [1, 2].map(|version| Files::from([("values.yaml".into(), start.to_owned() + &catalog(version, indent))]));
+        let history = history(&states, 1);
+        assert_eq!(history.commits[0].edits().len(), 1);
+        let revert = blame(&history, &app).unwrap().plan_revert(&app, Some(&BTreeSet::new()));
+        assert_eq!(revert.doubt, None);
+        let file = TreePath::new("values.yaml");
+        let reverted = revert.apply(&[(file.clone(), text_in(&states[1], "values.yaml"))].into()).unwrap();
+        assert_eq!(reverted[&file], text_in(&states[0], "values.yaml"));
     }
 }

@@ -195,7 +195,7 @@ mod tests {
             let [before, after] = ["Be brief and kind", "Be brief and rude"]
                 .map(|prompt| Some(text.replace("TEXT", prompt).into_bytes().into()));
             let texts = FileChange { before, after };
-            let commit = PathCommit { commit: CommitSha::new("a"), files: Some([(TreePath::new(file), texts)].into()) };
+            let commit = PathCommit::new(CommitSha::new("a"), Some([(TreePath::new(file), texts)].into()));
             let mut change = VersionChange::default();
             add_commit(&mut change, &commit, &edited);
             assert_eq!(String::from_iter(change.texts.into_iter().map(|text| text.name)), shown, "{text}");
