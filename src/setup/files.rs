@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::SetupError;
-use super::layout::{YamlFiles, below, is_go_template};
+use super::layout::{YamlFiles, below, is_go_template, mentioning};
 use serin_base::chain::Chain;
 use serin_base::ids::TreePath;
 use serin_base::object::{Kind, Object, ObjectKey};
@@ -45,7 +45,8 @@ pub(crate) fn file_with<'a>(
     yaml: &'a YamlFiles,
     key: &ObjectKey,
 ) -> Result<Option<(&'a TreePath, ObjectInFile<'a>)>, SetupError> {
-    let found = yaml.iter().filter_map(|(path, text)| Some((path, find_object(path, text, key, &key.namespace).ok()?)));
+    let files = mentioning(yaml, &key.kind.kind);
+    let found = files.filter_map(|(path, text)| Some((path, find_object(path, text, key, &key.namespace).ok()?)));
     let mut found = Vec::from_iter(found);
     if found.len() > 1 {
         let why = format!("{key} is in {}", some_of(found.iter().map(|(path, _)| path)));
@@ -69,18 +70,26 @@ pub(crate) fn edit_object(
 
 /// The objects of the files that need no rendering.
 pub(crate) fn plain_objects(yaml: &YamlFiles, default_namespace: &str) -> Vec<Arc<Object>> {
-    let files = yaml.iter().filter_map(|(path, text)| read_objects(path, text, default_namespace).ok());
+    objects_mentioning(yaml, "", default_namespace)
+}
+
+/// The same for the files with a `word`, such as a kind. A repository can have 50 000 others.
+pub(crate) fn objects_mentioning(yaml: &YamlFiles, word: &str, default_namespace: &str) -> Vec<Arc<Object>> {
+    let files = mentioning(yaml, word).filter_map(|(path, text)| read_objects(path, text, default_namespace).ok());
     files.flatten().map(Arc::new).collect()
 }
 
 pub(crate) fn yaml_files(root: &Path, directory: &str) -> Result<YamlFiles, SetupError> {
     let mut listed = WorkingTreeFiles::default();
-    let result = WorkingTree::around(root).and_then(|tree| tree.list(root, &mut listed));
+    let place = root.join(directory);
+    if !place.exists() {
+        return Ok(YamlFiles::new());
+    }
+    let result = WorkingTree::around(root).and_then(|tree| tree.list(&place, &mut listed));
     result.map_err(|error| SetupError::Invalid(Chain(&error).to_string()))?;
     listed
         .files
         .retain(|path, _| is_manifest(path) || path.as_str().ends_with("Kustomization") || is_go_template(path));
-    listed.files.retain(|path, _| Path::new(path.as_str()).starts_with(directory));
     let read = |place: &Path| read_file(place, DEFAULT_MAX_FILE_BYTES).ok().flatten().unwrap_or_default();
     Ok(listed.files.into_iter().map(|(path, place)| (path, read(&place))).collect())
 }

@@ -1,10 +1,12 @@
 //! Finds out how a repository has its Deployment, and where the files of Serin go.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
 use regex::bytes::Regex;
 
+use serin_base::encoding::decode_lossy;
 use serin_base::ids::TreePath;
 use serin_manifest::decision::edit::read_documents;
 use serin_revert::render::{CHART_FILE, KUSTOMIZATION_FILES, resolve};
@@ -29,6 +31,9 @@ pub(crate) const OTHER_WORKLOADS: [&str; 8] = [
 
 static WORKLOAD: LazyLock<Regex> = LazyLock::new(|| kind_pattern(&[&["Deployment"][..], &OTHER_WORKLOADS].concat()));
 static DEPLOYER: LazyLock<Regex> = LazyLock::new(|| kind_pattern(&DEPLOYERS));
+static DEPLOYED_PATH: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(r#"(path|chart)"?: *["']?(\./|/|\.\B)?(?<path>[^"',}\s]*?)/?(["',}\s]|$)"#).expect("a valid pattern")
+});
 /// Knative, Flux, helmfile, or any object with pods.
 static OTHER_TOOL: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r"(?m)serving\.knative\.dev/|\.toolkit\.fluxcd\.io/|^releases:|\bcontainers:").expect("a valid pattern")
@@ -83,6 +88,10 @@ pub(crate) fn files_in(files: &YamlFiles, directory: &str) -> YamlFiles {
     inside.map(|(path, text)| (path.clone(), text.clone())).collect()
 }
 
+pub(crate) fn mentioning<'a>(files: &'a YamlFiles, word: &str) -> impl Iterator<Item = (&'a TreePath, &'a Vec<u8>)> {
+    files.iter().filter(move |(_, text)| decode_lossy(text).contains(word))
+}
+
 pub(crate) fn directory_of(path: &str) -> &str {
     path.rsplit_once('/').map_or("", |(directory, _)| directory)
 }
@@ -101,18 +110,21 @@ pub(crate) fn candidates(files: &YamlFiles, named: &str) -> Vec<(Packaging, Stri
     };
     let (charts, overlays) =
         (directories(&|name, _| name == CHART_FILE), directories(&|name, _| KUSTOMIZATION_FILES.contains(&name)));
-    let outer_charts = charts.iter().filter(|it| !charts.iter().any(|outer| is_in(it, &below(outer, "charts"))));
+    let is_subchart = |chart: &str| {
+        parents(chart).any(|it| charts.contains(directory_of(it)) && it.rsplit('/').next() == Some("charts"))
+    };
+    let outer_charts = charts.iter().filter(|it| !is_subchart(it));
     let mut found = Vec::from_iter(
         outer_charts.map(|it| (Packaging::Chart, *it)).chain(overlays.iter().map(|it| (Packaging::Kustomization, *it))),
     );
     // An Application that deploys one of these directories is no second candidate.
     let mut plain = directories(&|_, text| WORKLOAD.is_match(text) && !DEPLOYER.is_match(text));
-    let local = Vec::from_iter(charts.iter().chain(&overlays).chain(&plain).copied());
-    plain.extend(directories(&|_, text| DEPLOYER.is_match(text) && !local.iter().any(|it| deploys(text, it))));
+    let local = BTreeSet::from_iter(charts.iter().chain(&overlays).chain(&plain).copied());
+    plain.extend(directories(&|_, text| DEPLOYER.is_match(text) && !deployed_by(text).any(|it| local.contains(&*it))));
     if local.is_empty() {
         plain.extend(directories(&|_, text| OTHER_TOOL.is_match(text)));
     }
-    plain.retain(|it| !charts.iter().chain(&overlays).any(|outer| is_in(it, outer)));
+    plain.retain(|it| !parents(it).any(|outer| charts.contains(outer) || overlays.contains(outer)));
     found.extend(plain.into_iter().map(|it| (Packaging::Plain, it)));
     let own = found
         .iter()
@@ -121,10 +133,15 @@ pub(crate) fn candidates(files: &YamlFiles, named: &str) -> Vec<(Packaging, Stri
     own.map_or(found, |own| vec![own]).into_iter().map(|(packaging, it)| (packaging, it.to_owned())).collect()
 }
 
-/// Whether a file has an Application or a HelmRelease that names a directory.
-pub(crate) fn deploys(text: &[u8], directory: &str) -> bool {
-    let named = Regex::new(&format!(r#"(path|chart)"?: *["']?\.?/?{}/?(["',}}\s]|$)"#, regex::escape(directory)));
-    DEPLOYER.is_match(text) && named.is_ok_and(|named| named.is_match(text))
+/// The directories that the Applications and the HelmReleases in a file name.
+pub(crate) fn deployed_by(text: &[u8]) -> impl Iterator<Item = Cow<'_, str>> {
+    let named = DEPLOYER.is_match(text).then(|| DEPLOYED_PATH.captures_iter(text)).into_iter().flatten();
+    named.filter_map(|found| Some(String::from_utf8_lossy(found.name("path")?.as_bytes())))
+}
+
+/// A directory, and those that contain it, up to the root.
+fn parents(directory: &str) -> impl Iterator<Item = &str> {
+    std::iter::successors(Some(directory), |inner| (!inner.is_empty()).then(|| directory_of(inner)))
 }
 
 /// The path of `name` in a directory. The root of the repository is empty.
@@ -134,7 +151,7 @@ pub(crate) fn below(directory: &str, name: &str) -> String {
 
 /// Whether `path` is the directory `outer`, or below it.
 pub(crate) fn is_in(path: &str, outer: &str) -> bool {
-    below(path, "").starts_with(&below(outer, ""))
+    outer.is_empty() || path.strip_prefix(outer).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
 /// The path from [`OWN_DIRECTORY`] to a path in the repository.
@@ -157,7 +174,8 @@ pub(crate) fn own_kustomizations(files: &YamlFiles, directory: &str) -> BTreeSet
         found
     };
     let mut own = reachable(vec![directory]);
-    let is_deployed = |it: &str| it != directory && files.values().any(|text| deploys(text, it));
+    let deployed = BTreeSet::from_iter(files.values().flat_map(|text| deployed_by(text)));
+    let is_deployed = |it: &str| it != directory && deployed.contains(it);
     let shared =
         &reachable(bases.keys().map(String::as_str).filter(|it| !own.contains(*it) || is_deployed(it)).collect())
             & &own;

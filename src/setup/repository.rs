@@ -4,9 +4,8 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use super::layout::{YamlFiles, below, is_in};
+use super::layout::{YamlFiles, below, is_in, mentioning};
 use serin_api::workload::{as_agent, pod_source};
-use serin_base::encoding::decode_lossy;
 use serin_base::ids::TreePath;
 use serin_base::object::fields::changed_leaves;
 use serin_base::object::{Object, items};
@@ -55,7 +54,7 @@ impl TeamRepository<'_> {
     }
 
     pub(crate) fn mentioning(&self, word: &str) -> impl Iterator<Item = &TreePath> {
-        self.yaml.iter().filter(move |(_, text)| decode_lossy(text).contains(word)).map(|(file, _)| file)
+        mentioning(self.yaml, word).map(|(file, _)| file)
     }
 
     pub(crate) fn documents(&self, file: &TreePath) -> Vec<Value> {

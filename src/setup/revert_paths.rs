@@ -3,8 +3,9 @@
 
 use std::collections::BTreeSet;
 use std::iter::repeat;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
+use regex::bytes::Regex;
 use serde_json::Value;
 
 use super::chart_trial::ChartTrial;
@@ -22,6 +23,9 @@ use serin_revert::render::{CHART_FILE, resolve};
 /// Directories whose values no tool deploys.
 const SAMPLE_DIRECTORIES: [&str; 8] =
     ["example", "examples", "samples", "test", "tests", "testdata", "fixtures", "docs"];
+
+/// The key `apiVersion` at the top level of YAML.
+static API_VERSION: LazyLock<Regex> = LazyLock::new(|| Regex::new("(?m)^apiVersion:").expect("a valid pattern"));
 
 /// Files and directories that may have the app.
 #[derive(Default)]
@@ -146,7 +150,13 @@ impl TeamRepository<'_> {
                 .is_some_and(|keys| !keys.is_empty() && keys.keys().all(|key| defaults.get(key).is_some()))
         };
         let is_sample = |file: &TreePath| file.as_str().split('/').any(|name| SAMPLE_DIRECTORIES.contains(&name));
-        let others = self.yaml.keys().filter(|file| !self.is_chart(&self.unit_of(file)) && !is_sample(file));
+        // Most files are manifests, which need no parsing to see that they are no values.
+        let is_manifest =
+            |file: &TreePath| defaults.get("apiVersion").is_none() && API_VERSION.is_match(&self.yaml[file]);
+        let others = self
+            .yaml
+            .keys()
+            .filter(|file| !is_manifest(file) && !self.is_chart(&self.unit_of(file)) && !is_sample(file));
         others.filter(|file| self.documents(file).iter().any(fits)).map(TreePath::to_string).collect()
     }
 

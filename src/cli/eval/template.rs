@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use serde_json::Value;
 
@@ -19,7 +19,7 @@ use serin_api::analysis::rollout_analysis::ArgumentError;
 use serin_api::analysis::{Metric, RolloutAnalysis};
 use serin_api::references::references;
 use serin_base::encoding::decode_lossy;
-use serin_base::ids::AgentKey;
+use serin_base::ids::{AgentKey, TreePath};
 use serin_base::object::{Kind, Object, ObjectKey};
 use serin_base::spelling::did_you_mean;
 use serin_git::working_tree::read_file;
@@ -63,7 +63,20 @@ pub(super) struct LocalTemplate {
 }
 
 /// The objects of each file. Several environments can have objects with the same names.
-struct ObjectsByFile(BTreeMap<PathBuf, Desired>);
+struct ObjectsByFile(BTreeMap<PathBuf, LazyFile>);
+
+/// A repository can have 50 000 manifests, so only those that mention an object are parsed.
+struct LazyFile {
+    name: TreePath,
+    contents: Vec<u8>,
+    objects: OnceLock<Desired>,
+}
+
+impl LazyFile {
+    fn objects(&self) -> &Desired {
+        self.objects.get_or_init(|| assemble([load_file(&self.name, &self.contents, &Rules::default())]))
+    }
+}
 
 impl LocalTemplate {
     /// Among templates with the same name, it prefers that in `namespace`.
@@ -109,7 +122,11 @@ impl LocalTemplate {
     fn agents(&self) -> impl Iterator<Item = Object> {
         let has_agent =
             |file: &Desired| file.objects.keys().chain(&file.invalid).any(|key| key.kind == Kind::AGENT_RUNTIME);
-        let places = self.files.0.iter().filter(move |(_, file)| has_agent(file)).map(|(place, _)| place);
+        let places = self
+            .files
+            .mentioning(&Kind::AGENT_RUNTIME, "")
+            .filter(move |(_, file)| has_agent(file))
+            .map(|(place, _)| place);
         let objects =
             places.flat_map(|place| read_rendered(Path::new(""), place, self.namespace()).unwrap_or_default());
         let uses_template = |object: &Arc<Object>| {
@@ -176,23 +193,31 @@ impl ObjectsByFile {
             for (name, place) in readable_manifests_below(directory)? {
                 // It can belong to another program. A test that needs it reports what is missing.
                 let Ok(contents) = read_file(&place, rules.max_file_bytes) else { continue };
-                let contents = contents.unwrap_or_default();
-                let place = place.canonicalize().unwrap_or(place);
-                files.entry(place).or_insert_with(|| assemble([load_file(&name, &contents, &rules)]));
+                files
+                    .insert(place, LazyFile { name, contents: contents.unwrap_or_default(), objects: OnceLock::new() });
             }
         }
         Ok(Self(files))
     }
 
+    /// The objects of the files that have both words.
+    fn mentioning<'a>(&'a self, kind: &Kind, name: &str) -> impl Iterator<Item = (&'a PathBuf, &'a Desired)> + use<'a> {
+        let has_words = |file: &LazyFile| {
+            let text = decode_lossy(&file.contents);
+            text.contains(&*kind.kind) && text.contains(name)
+        };
+        let found = Vec::from_iter(self.0.iter().filter(|(_, file)| has_words(file)));
+        found.into_iter().map(|(place, file)| (place, file.objects()))
+    }
+
     /// The only template with this name, or in the file `named`.
     fn template(&self, name: &str, named: Option<&Path>) -> Result<(&Path, ObjectKey), Failure> {
         let all = self
-            .0
-            .iter()
+            .mentioning(&Kind::ROLLOUT_ANALYSIS, "")
             .flat_map(|(place, file)| file.objects.keys().chain(&file.invalid).map(move |key| (place, key)));
         let templates: Vec<_> = all.filter(|(_, key)| key.kind == Kind::ROLLOUT_ANALYSIS).collect();
         let has_tests = |place: &PathBuf, key: &ObjectKey| {
-            self.0[place].objects.get(key).is_none_or(|it| ConversationQuery::is_in(&it.object()))
+            self.0[place].objects().objects.get(key).is_none_or(|it| ConversationQuery::is_in(&it.object()))
         };
         let is_meant = |(place, key): &&(&PathBuf, &ObjectKey)| match named {
             Some(named) => *place == named && has_tests(place, key),
@@ -201,7 +226,7 @@ impl ObjectsByFile {
         match templates.iter().filter(is_meant).collect::<Vec<_>>()[..] {
             [(place, key)] => Ok((place, (*key).clone())),
             [] if named.is_some() => {
-                named.and_then(|named| self.0.get(named)).map_or(Ok(()), |file| errors(file, None))?;
+                named.and_then(|named| self.0.get(named)).map_or(Ok(()), |file| errors(file.objects(), None))?;
                 Err(not_found(format!("{name} has no RolloutAnalysis with the provider `conversation`")))
             }
             [] => {
@@ -222,18 +247,9 @@ impl ObjectsByFile {
 
     /// Fails with the errors of a file that cannot be parsed, and seems to have this object.
     fn check_syntax(&self, kind: &Kind, name: &str) -> Result<(), Failure> {
-        for (place, file) in &self.0 {
-            if let Some(error) =
-                file.diagnostics.iter().find(|found| matches!(found.rule, CheckRule::Syntax | CheckRule::File))
-            {
-                let contents = read_file(place, Rules::default().max_file_bytes).ok().flatten().unwrap_or_default();
-                let text = decode_lossy(&contents);
-                if text.contains(&*kind.kind) && text.contains(name) {
-                    return Err(Failure::message(ExitStatus::Usage, error.render()));
-                }
-            }
-        }
-        Ok(())
+        let mut found = self.mentioning(kind, name).flat_map(|(_, file)| &file.diagnostics);
+        let error = found.find(|found| matches!(found.rule, CheckRule::Syntax | CheckRule::File));
+        error.map_or(Ok(()), |error| Err(Failure::message(ExitStatus::Usage, error.render())))
     }
 
     /// The prices of the Provider of `agent`, or of the only agent in its namespace.
@@ -245,7 +261,7 @@ impl ObjectsByFile {
             self.nearest(&key, near)?.ok_or_else(missing)
         };
         let usage = |why| Failure::message(ExitStatus::Usage, why);
-        let all = self.0.values().flat_map(|file| file.objects.keys());
+        let all = self.mentioning(&Kind::AGENT_RUNTIME, "").flat_map(|(_, file)| file.objects.keys());
         let agents =
             BTreeSet::from_iter(all.filter(|key| key.kind == Kind::AGENT_RUNTIME && key.namespace == agent.namespace));
         let only = agents.first().filter(|_| agents.len() == 1).map(|key| (*key).clone());
@@ -256,7 +272,9 @@ impl ObjectsByFile {
 
     /// The object from the file whose path has most in common with `near`.
     fn nearest(&self, key: &ObjectKey, near: &Path) -> Result<Option<Arc<Object>>, Failure> {
-        let with_key = self.0.iter().filter(|(_, file)| file.objects.contains_key(key) || file.invalid.contains(key));
+        let with_key = self
+            .mentioning(&key.kind, &key.name)
+            .filter(|(_, file)| file.objects.contains_key(key) || file.invalid.contains(key));
         let common = |place: &Path| place.components().zip(near.components()).take_while(|(a, b)| a == b).count();
         let rank = |place: &Path| (common(place), std::cmp::Reverse(place.components().count()));
         let Some((_, file)) = with_key.max_by_key(|(place, _)| rank(place)) else { return Ok(None) };

@@ -280,9 +280,12 @@ fn kustomization(base: &str, manifests: &[PlannedFile]) -> PlannedFile {
 
 /// Notes on the files that change what is deployed from `directory`.
 fn other_users(root: &Path, yaml: &YamlFiles, directory: &str) -> Vec<String> {
-    let deployers = yaml.iter().filter(|(_, text)| layout::deploys(text, directory)).map(|(file, _)| {
-        format!("{file} deploys this directory; Serin does not read its namespace, release name, values or patches")
-    });
+    let deployers = yaml
+        .iter()
+        .filter(|(_, text)| layout::deployed_by(text).any(|deployed| deployed == directory))
+        .map(|(file, _)| {
+            format!("{file} deploys this directory; Serin does not read its namespace, release name, values or patches")
+        });
     let overlays = layout::bases(yaml).into_iter().filter(|(_, bases)| bases.iter().any(|base| base == directory)).map(|(overlay, _)| {
         format!("the kustomization in ./{overlay} builds on this directory; Serin ignores it, and a revert reaches it too")
     });

@@ -21,7 +21,7 @@ use crate::cli::common::rendered::read_rendered;
 use crate::setup::advice::{helm_arguments, install_steps, pre_stop_note, two_version_notes};
 use crate::setup::agent::{RolloutPace, SCALED_PODS, agent_files, first_share};
 use crate::setup::environments::DeployedApp;
-use crate::setup::files::{PlannedFile, file_with, in_directory, kinds_in, plain_objects, refuse_existing};
+use crate::setup::files::{PlannedFile, file_with, in_directory, kinds_in, objects_mentioning, refuse_existing};
 use crate::setup::istio::IngressSetup;
 use crate::setup::layout::{OWN_DIRECTORY, below, files_in};
 use crate::setup::policies::bypass_policies;
@@ -107,7 +107,7 @@ pub(super) fn plan(
     let directory = below(&source.path, &agent.namespace);
     let name = format!("{}.yaml", agent.name);
     let file = below(&directory, &name);
-    let mut known = plain_objects(team.yaml, &agent.namespace);
+    let mut known = objects_mentioning(team.yaml, "Provider", &agent.namespace);
     known.retain(|object| object.is_of(&Kind::PROVIDER));
     known.extend_from_slice(&neighbours.objects);
     let uses_cluster = args.rendered.is_none() || args.quality_gate.yes;

@@ -3,7 +3,7 @@
 use super::InitArgs;
 use super::surroundings::read_live;
 use crate::cli::output::print_note;
-use crate::setup::files::plain_objects;
+use crate::setup::files::objects_mentioning;
 use crate::setup::layout::{YamlFiles, file_of_gitops_tool};
 use serin_api::deploy_tool::DeployTool;
 use serin_api::names::WORKLOAD_LABEL;
@@ -22,7 +22,8 @@ pub(super) fn follows_by_default(
         || args.release.is_some()
         || !(args.skip.is_empty() && args.set.is_empty() && args.helm_skip_kind.is_empty());
     let is_adopted = |agent: &Object| agent.is_of(&Kind::AGENT_RUNTIME) && adopts_objects(agent);
-    let has_adopted = || plain_objects(yaml, &args.namespace).iter().any(|object| is_adopted(object));
+    let has_adopted =
+        || objects_mentioning(yaml, "AgentRuntime", &args.namespace).iter().any(|object| is_adopted(object));
     if has_flag_of_adoption || args.agent.is_some() || has_adopted() {
         return false;
     }

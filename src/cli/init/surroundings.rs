@@ -8,7 +8,7 @@ use crate::cli::common::connect::{cluster_failure, connect, connection, with_clu
 use crate::cli::common::exit::Failure;
 use crate::cli::common::runtime::single_thread_runtime;
 use crate::cli::common::user_git::{read_git, user_git};
-use crate::setup::files::plain_objects;
+use crate::setup::files::objects_mentioning;
 use crate::setup::layout::YamlFiles;
 use crate::setup::revert_paths::release_of;
 use crate::setup::source::NewSource;
@@ -135,7 +135,7 @@ async fn add_mesh(cluster: &dyn ClusterReader, namespace: &str, neighbours: &mut
 /// Rendered objects, and the Istio objects in the repository, which are often no part of the chart.
 /// Those without a namespace can be for another environment.
 pub(super) fn with_mesh_of_repository(mut objects: Vec<Arc<Object>>, yaml: &YamlFiles) -> Neighbours {
-    for object in plain_objects(yaml, "") {
+    for object in objects_mentioning(yaml, ".istio.io/", "") {
         let key = object.key();
         if is_of_istio(&key.kind) && !key.namespace.is_empty() && !objects.iter().any(|known| known.is_named_by(&key)) {
             objects.push(object);
