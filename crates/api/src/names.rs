@@ -176,6 +176,8 @@ pub const PINNED_ANNOTATION: &str = "serin.dev/pinned";
 pub const APPLIED_BY_ANNOTATION: &str = "serin.dev/applied-by";
 /// Annotation on a live Deployment: the tool that has applied it so far no longer does.
 pub const HANDED_OVER_ANNOTATION: &str = "serin.dev/handed-over";
+/// Annotation on the stable Deployment of an app that leaves Serin: when it has last lost pods.
+pub const SHRUNK_ANNOTATION: &str = "serin.dev/shrunk-at";
 
 /// Finalizer on AgentRuntimes: Serin has changed routes or a Deployment of the user, and changes
 /// them back before the agent is deleted.

@@ -167,11 +167,12 @@ fn evaluate_in_place(agent: &AgentContext<'_>) -> Evaluation {
     let is_missing = plan_record(agent, &next, None, &mut plan);
     leave::plan_end_of_canaries(agent, &mut plan);
     plan_status(agent.world, status::render(agent, &next, &report, &WorkloadErrors::default()), &mut plan);
+    let wake_at = [is_missing.then_some(agent.now), next.wake_at, leave::next_shrink_at(agent.world, agent.now)];
     Evaluation {
         plan,
         decision,
         report,
-        wake_at: if is_missing { Some(agent.now) } else { next.wake_at },
+        wake_at: wake_at.into_iter().flatten().min(),
         facts: next.facts,
         measurements: next.measurements,
         upcoming: next.upcoming,
@@ -241,7 +242,7 @@ fn being_deleted(world: &World, now: Timestamp) -> Evaluation {
     if refused.is_some() && plan.is_empty() {
         plan_status(world, status::render_deleted(&world.agent, &message), &mut plan);
     }
-    let wake_at = release::routes_effective_at(world, now);
+    let wake_at = release::routes_effective_at(world, now).or(leave::next_shrink_at(world, now));
     // If git still has the agent, its successor takes the proven version from the status branch.
     Evaluation { plan, report: report_at_rest(world, message), wake_at, ..Evaluation::default() }
 }

@@ -1,12 +1,17 @@
 //! The health of an agent in one word.
 
+use jiff::{SignedDuration, Timestamp};
 use serde::de::DeserializeOwned;
+use serin_api::duration::after;
 
 use crate::AgentCondition;
 use crate::status::AgentStatus;
 use serin_api::conditions::{AgentHealth, ConditionType, Reason};
 use serin_engine::state::hold::HoldKind;
-use serin_engine::status::verdict::{ReleaseVerdict, VerdictCause};
+use serin_engine::status::verdict::{ReleaseVerdict, VerdictCause, VerdictState};
+
+/// Enough for two pull requests.
+const TIME_TO_JOIN_OR_LEAVE: SignedDuration = SignedDuration::from_hours(4);
 
 impl AgentStatus {
     /// The health of the agent, as far as its conditions show it.
@@ -33,6 +38,14 @@ impl AgentStatus {
     /// The verdict on the live release. `None`: the agent follows no workload.
     pub fn verdict(&self) -> Option<&ReleaseVerdict> {
         Some(&self.details.release.as_ref()?.verdict)
+    }
+
+    /// Whether the last release has ended badly, or needs a person.
+    pub fn shows_failure(&self) -> bool {
+        match self.verdict() {
+            Some(verdict) => matches!(verdict.state, VerdictState::Failed | VerdictState::NeedsPerson),
+            None => self.rollout.is_none() && self.current_rejection().is_some(),
+        }
     }
 
     /// Whether the message says why a deletion waits. Serin then removes `RolloutActive`.
@@ -88,6 +101,13 @@ impl AgentStatus {
     /// The conditions that say that something is wrong.
     pub fn problems(&self) -> impl Iterator<Item = &AgentCondition> {
         self.conditions.iter().filter(|condition| condition.is_problem())
+    }
+
+    /// When a person should hear that the app's own Deployment has pods. It has them on purpose
+    /// while the app joins or leaves, and no harm is done until a release arrives.
+    pub fn own_pods_matter_at(&self) -> Option<Timestamp> {
+        let found = self.problems().find(|problem| known(&problem.reason) == Some(Reason::OriginalHasPods))?;
+        found.last_transition.filter(|_| self.rollout.is_none()).map(|since| after(since, TIME_TO_JOIN_OR_LEAVE))
     }
 
     /// The reason of the first problem that does not end by itself, or has lasted for a minute. An

@@ -221,6 +221,16 @@ impl AgentInGit {
         if let (true, Err(unknown)) = (self.rolls_out_edits(), &self.status) {
             return Failure::message(unknown.status(), unknown.text());
         }
+        if let Some(rejected) = self.status.as_ref().ok().and_then(|status| status.current_rejection()) {
+            let key = &self.key;
+            return nothing_to_do(&format!(
+                "{key} has no rollout in progress, and {} was rejected",
+                rejected.candidate.title
+            ))
+            .hint(&format!(
+                "to test it again, run `serin retry {key}`; to return to an earlier release, run `serin rollback {key}`"
+            ));
+        }
         if self.deploy_record().is_some() {
             return nothing_to_do(&format!("{} has no rollout in progress", self.key))
                 .hint("a rollout starts after your tool deploys a change, and only while Serin can reach git; see `serin status`");

@@ -66,7 +66,8 @@ Exit codes: 0 all changes are live, 1 a change was rolled back or refused, or it
 5 a newer commit replaced a change before it went live, 6 timed out,
 7 Serin cannot know whether the commit is deployed";
 
-/// The time between two fetches. It grows to the default interval of the status branch.
+/// The time between two fetches. Most verdicts come within minutes, but a wait for a person can
+/// take days. So it grows by a second in each ten minutes.
 const FIRST_POLL: Duration = Duration::from_secs(1);
 const SLOWEST_POLL: Duration = Duration::from_secs(10);
 
@@ -225,7 +226,7 @@ impl Poll<'_> {
     }
 
     fn fetch_after_pause(&mut self, patterns: &[String]) {
-        let pause = (self.started.elapsed() / 10).clamp(FIRST_POLL, SLOWEST_POLL);
+        let pause = (self.started.elapsed() / 600).clamp(FIRST_POLL, SLOWEST_POLL);
         std::thread::sleep(self.time_left().map_or(pause, |left| left.min(pause)));
         // A failed fetch does not end the wait.
         let error = self.clone.fetch_branches(patterns, CloneDepth::All).err();

@@ -1,8 +1,11 @@
 //! A source that allows the ServiceAccount of a followed Deployment, whatever its name.
 
 use super::*;
+use crate::telling::Inbox;
 use crate::workload_ref::{DEPLOYMENT, OTHERS};
 use serin_api::workload::FOLLOWED_ACCOUNTS;
+use serin_controller::notification::NotificationFilter;
+use serin_io::clock::Clock as _;
 
 fn allowing() -> AgentTest {
     empty(|source| {
@@ -68,5 +71,54 @@ fn adopted_and_generated_pods_gain_no_account() {
         test.push_files(&files);
         assert!(test.live(Kind::DEPLOYMENT, "agent").is_none());
         test.assert_status(AgentHealth::Invalid, "ServiceAccount \"admin\" is not allowed");
+    }
+}
+
+#[test]
+fn the_removal_of_an_app_calls_nobody_and_ends_its_pods_in_steps() {
+    let mut test = following_with("own");
+    test.push_files(&[(AGENT, following("replicas: 4", "steps: [{setWeight: 50}, {pause: {duration: 2m}}]"))]);
+    let inbox = Arc::new(Inbox::default());
+    test.tell("chat", NotificationFilter::default(), &inbox);
+    test.patch(Kind::DEPLOYMENT, &json!({"spec": {"replicas": 4}}));
+    test.run_for(1800);
+    let removal = [(TreePath::new(AGENT), None)].into();
+    test.repository.person("A Person").commit(&test.branch, removal, "remove the agent\n\nConfirm-Prune: 1\n");
+    test.fetch();
+    let mut steps = Vec::new();
+    test.run_looking(300, |test| {
+        assert!(test.live_agent().is_none() || !test.health().1.contains("not allowed"), "{:?}", test.health());
+        let pods = test.live(Kind::DEPLOYMENT, "agent-stable").and_then(|stable| stable.integer("/spec/replicas"));
+        if steps.last().is_none_or(|(last, _)| *last != pods) {
+            steps.push((pods, test.clock.now().as_second()));
+        }
+    });
+    assert_eq!(Vec::from_iter(steps.iter().map(|(pods, _)| *pods)), [Some(4), Some(3), Some(2), Some(1), None]);
+    assert!(steps[1..].windows(2).all(|pair| pair[1].1 - pair[0].1 >= 10), "{steps:?}");
+    assert_eq!((test.live_agent(), inbox.attempts.lock().clone()), (None, Vec::new()));
+}
+
+#[test]
+fn an_agent_without_a_manifest_keeps_its_account() {
+    let mut test = following_with("own");
+    test.write(AGENT, "kind: [");
+    test.fetch();
+    test.run_for(120);
+    let conditions = test.live_agent().unwrap().at("/status/conditions").unwrap().to_string();
+    assert!(!conditions.contains("not allowed"), "{conditions}");
+}
+
+#[test]
+fn pods_of_the_apps_own_deployment_call_a_person_after_hours_or_with_a_release() {
+    for has_release in [false, true] {
+        let mut test = following_with("own");
+        let inbox = Arc::new(Inbox::default());
+        test.tell("chat", NotificationFilter::default(), &inbox);
+        test.patch(Kind::DEPLOYMENT, &json!({"spec": {"replicas": 4}}));
+        if has_release {
+            with_account(&mut test, "renamed");
+        }
+        test.run_for(if has_release { 60 } else { 4 * 3600 + 60 });
+        assert!(inbox.attempts.lock().iter().any(|(told, _)| told.event.as_str() == "stuck"), "{has_release}");
     }
 }

@@ -124,6 +124,10 @@ fn an_ambient_mesh_needs_a_label_and_a_ready_waypoint() {
     test.cluster.patch(&patch.unwrap()).now_or_never().unwrap().unwrap();
     test.run_for(61);
     test.assert_enforced("mesh");
+    let of_agentgateway = json!({"spec": {"gatewayClassName": "istio-agentgateway-waypoint"}});
+    test.cluster.edit("kubectl", &gateway, |live| live.merge(&of_agentgateway)).unwrap();
+    test.run_for(61);
+    test.assert_not_enforced("mesh", "ignores VirtualServices");
 }
 
 #[test]

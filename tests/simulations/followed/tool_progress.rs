@@ -245,6 +245,24 @@ fn an_error_without_a_revision_does_not_fail_the_fix_before_the_tool_can_have_fe
 }
 
 #[test]
+fn a_dependency_that_stays_down_ends_the_wait_for_a_commit_to_source_code() {
+    let mut test = in_sync(KUSTOMIZATION);
+    test.tool_reports(
+        KUSTOMIZATION,
+        &json!({"status": of_flux(&format!("main@sha1:{}", test.repository.tip(&test.branch).unwrap()))}),
+    );
+    test.push_files(&[("src/first.py", "code".to_owned())]);
+    let conditions = json!([{"type": "Ready", "status": "False", "reason": "DependencyNotReady"}]);
+    test.tool_reports(KUSTOMIZATION, &json!({"status": {"conditions": conditions}}));
+    test.push_files(&[("src/tool.py", "code".to_owned())]);
+    let commit = test.repository.tip(&test.branch).unwrap();
+    test.run_for(5 * 60);
+    test.assert_git_wait(&commit, None, "DependencyNotReady");
+    test.run_for(12 * 60);
+    test.assert_git_wait(&commit, Some(serin::cli::exit::ExitStatus::Unknown), "has not reported the commit");
+}
+
+#[test]
 fn each_error_of_a_kustomization_is_reported_also_as_that_of_a_parent() {
     for kind in [KUSTOMIZATION, RELEASE] {
         let mut test = in_sync(kind);

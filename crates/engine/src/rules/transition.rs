@@ -492,7 +492,7 @@ fn completed_step(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Option<F
         rollout: rollout.id.clone(),
         position: rollout.step()?,
         step: agent.steps().get(progress.steps_done)?.clone(),
-        took: elapsed(rollout.completed_at.last().copied().unwrap_or(rollout.started_at), agent.now),
+        took: elapsed(rollout.start_of_step(progress.steps_done), agent.now),
         weight: agent.mode.fixed_weight().or(rollout.desired_weight(agent.total_replicas())).unwrap_or(Weight::ZERO),
     })
 }

@@ -94,6 +94,11 @@ impl ActiveRollout {
         }
     }
 
+    /// When the step with this `index` began. For a later step, when the current one did.
+    pub(crate) fn start_of_step(&self, index: usize) -> Timestamp {
+        self.completed_at.iter().take(index).next_back().copied().unwrap_or(self.started_at)
+    }
+
     /// [`Self::steps_done`], with a step whose measurements have passed.
     pub(crate) fn passed_steps(&self) -> usize {
         match &self.phase {

@@ -100,7 +100,8 @@ pub(super) fn problem(agent: &AgentContext<'_>, objects: &ToolObjects, state: &R
         StatusProblem::new(Reason::OtherAutoscaler, format!("not guarded: {why}"))
     } else if pods > 0 {
         let when = if state.stable.is_some() {
-            ", or with `kubectl scale` if git has 0; to scale the agent, set its `runtime.replicas`"
+            ", or with `kubectl scale` if git has 0; to scale the agent, set its `runtime.replicas`; \
+             to remove it, delete its manifest"
         } else {
             " once the stable pods are ready"
         };

@@ -1,18 +1,25 @@
 //! Deletes the stable Deployment of a followed agent, once the original serves in its place.
 
+use std::sync::Arc;
+
 use jiff::Timestamp;
+use serde_json::json;
 
 use super::release::{awaits_proxies, record_release};
-use crate::input::context::AgentContext;
+use crate::input::context::{AgentContext, PROPAGATION_TIME};
 use crate::input::deployed::ToolObjects;
 use crate::input::deployment::{Deployment, own_deployments};
 use crate::input::world::World;
 use crate::plan::{Plan, Stage, Write};
 use crate::routing::istio::external;
 use serin_api::AgentRuntime;
-use serin_api::names::TRACK_LABEL;
+use serin_api::duration::after;
+use serin_api::names::{SHRUNK_ANNOTATION, TRACK_LABEL};
 use serin_api::workload::{WORKLOAD_KINDS, deployment_keys};
-use serin_base::object::Kind;
+use serin_base::object::{Kind, MergePatch, Object, Part};
+
+/// Each step ends one in so many pods, like the default `maxUnavailable` of a Deployment.
+const SHRINK_STEPS: u32 = 4;
 
 /// Plans the next step. Returns what the deletion of the agent waits for.
 pub(super) fn plan(world: &World, objects: &ToolObjects, now: Timestamp, plan: &mut Plan) -> Option<String> {
@@ -35,11 +42,39 @@ pub(super) fn plan(world: &World, objects: &ToolObjects, now: Timestamp, plan: &
     if let Some(why) = awaits_proxies(world, now, plan) {
         return Some(why.to_owned());
     }
+    if objects.has_pods() && shrink(world, stable, now, plan) {
+        return Some(format!("ending the pods of {key} one after another"));
+    }
     let refused = world.server.refused_deletes.get(&key);
     if refused.is_none_or(|refused| refused.is_due) {
         plan.add(Stage::RemovePods, Write::Delete(key.clone(), stable.uid()?));
     }
     Some(refused.map_or_else(|| format!("deleting {key}"), |refused| refused.why.clone()))
+}
+
+/// Ends a quarter of the pods of `stable`, so that its callers do not all reconnect at once.
+/// Returns whether it must not be deleted yet.
+fn shrink(world: &World, stable: &Arc<Object>, now: Timestamp, plan: &mut Plan) -> bool {
+    if next_shrink_at(world, now).is_some() {
+        return true;
+    }
+    let pods = Deployment::read(stable).desired;
+    let left = pods - pods.div_ceil(SHRINK_STEPS);
+    if left == 0 || world.server.refused_applies.contains_key(&stable.key()) {
+        return false;
+    }
+    let patch = json!({"metadata": {"annotations": {SHRUNK_ANNOTATION: now}}, "spec": {"replicas": left}});
+    MergePatch::of(stable, Part::Main, patch)
+        .into_iter()
+        .for_each(|it| plan.add(Stage::RemovePods, Write::Patch(Box::new(it))));
+    true
+}
+
+/// When the proxies have noticed the last step of [`shrink`]. `None`: they have.
+pub(crate) fn next_shrink_at(world: &World, now: Timestamp) -> Option<Timestamp> {
+    let [key, _] = deployment_keys(&world.agent);
+    let shrunk_at: Timestamp = world.live_at(&key)?.annotation(SHRUNK_ANNOTATION)?.parse().ok()?;
+    Some(after(shrunk_at, PROPAGATION_TIME)).filter(|at| (shrunk_at..*at).contains(&now))
 }
 
 /// After a switch to `follow.inPlace`, deletes the objects that Serin has created for canaries.
@@ -49,7 +84,12 @@ pub(crate) fn plan_end_of_canaries(agent: &AgentContext<'_>, plan: &mut Plan) {
     if !agent.is_synced() || !world.deployments_are_current || why_canaries_stay(world).is_some() {
         return;
     }
-    for live in world.live.iter().filter(|live| live.is_controlled_by(&agent.uid) && !live.is_terminating()) {
+    let own = || world.live.iter().filter(|live| live.is_controlled_by(&agent.uid) && !live.is_terminating());
+    let [stable, _] = deployment_keys(&world.agent);
+    if own().find(|live| live.is_named_by(&stable)).is_some_and(|stable| shrink(world, stable, agent.now, plan)) {
+        return;
+    }
+    for live in own() {
         let is_due = world.server.refused_deletes.get(&live.key()).is_none_or(|refused| refused.is_due);
         if is_due
             && WORKLOAD_KINDS.contains(&live.kind())

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use crate::input::context::{AgentContext, name_taken};
-use crate::input::git::{AgentOrigin, ManifestStatus};
+use crate::input::git::{AgentOrigin, GitView, ManifestStatus};
 use crate::input::version::{AgentVersion, UnresolvedReference};
 use crate::routing::istio::mesh::{is_in_use, mesh_routing};
 use serin_api::conditions::{ConditionType, Reason};
@@ -114,7 +114,12 @@ pub(crate) fn render(
 /// The settings, which also allow the account of a followed `version` if the source says so.
 fn settings_for<'a>(agent: &AgentContext<'a>, version: &Object) -> Cow<'a, WorkloadSettings> {
     let settings = agent.world.settings.as_ref();
-    if !settings.service_accounts.contains(FOLLOWED_ACCOUNTS) || followed_deployment(version).is_none() {
+    // No source allows anything to an agent that it no longer contains. Its pods keep their
+    // account.
+    let has_left_git = matches!(agent.world.origin, AgentOrigin::Git(GitView { manifest: None, .. }));
+    if !(settings.service_accounts.contains(FOLLOWED_ACCOUNTS) || has_left_git)
+        || followed_deployment(version).is_none()
+    {
         return Cow::Borrowed(settings);
     }
     let template = pod_source(version).template().map(Workload::template);

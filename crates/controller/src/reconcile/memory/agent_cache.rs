@@ -101,6 +101,10 @@ pub(crate) struct StatusUpdate {
     pub(crate) is_changed: bool,
     /// See [`AgentStatus::lasting_problem`]. The second value is the message of the agent.
     pub(crate) problem: Option<(String, String)>,
+    /// Whether the status has just begun to end `serin wait` with a failure.
+    pub(crate) has_new_failure: bool,
+    /// See [`AgentStatus::own_pods_matter_at`].
+    pub(crate) own_pods_matter_at: Option<Timestamp>,
 }
 
 /// The data for a commit on a status branch.
@@ -233,8 +237,11 @@ impl AgentCache {
         let commit_before = known.status.as_ref().filter(|_| is_same_spec).and_then(|it| it.config_commit.clone());
         status.config_commit = config_commit.cloned().or(commit_before);
         let problem = status.lasting_problem().map(|reason| (reason.to_owned(), status.message.clone()));
+        let own_pods_matter_at = status.own_pods_matter_at();
         let status_before = known.status.replace(CachedStatus::new(&status));
         let is_changed = has_moved || known.status != status_before;
+        let has_failure = |status: &Option<Arc<CachedStatus>>| status.as_ref().is_some_and(|it| it.shows_failure);
+        let has_new_failure = has_failure(&known.status) && !has_failure(&status_before);
         known.is_unpublished |= is_changed;
         for cached in &mut known.histories {
             known.is_unpublished |= cached.history.update_name(&evaluation.report.state);
@@ -245,7 +252,14 @@ impl AgentCache {
         if before.is_none() {
             known.recover_measurements(agent, &evaluation.report);
         }
-        StatusUpdate { before, left: source_before.filter(|_| has_moved), is_changed, problem }
+        StatusUpdate {
+            before,
+            left: source_before.filter(|_| has_moved),
+            is_changed,
+            problem,
+            has_new_failure,
+            own_pods_matter_at,
+        }
     }
 
     /// Notes that a pass knew what a restart loses: the manifests, and what the API server and the

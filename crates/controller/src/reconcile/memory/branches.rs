@@ -64,7 +64,18 @@ struct Branch {
     rivals_found_at: Option<Timestamp>,
     /// Whether the last write has failed. Then a retry is queued already.
     has_failed: bool,
+    /// Whether a release has failed since the last write.
+    is_urgent: bool,
 }
+
+impl Branch {
+    fn interval(&self, usual: SignedDuration) -> SignedDuration {
+        if self.is_urgent { usual.min(URGENT_INTERVAL) } else { usual }
+    }
+}
+
+/// The shortest time between two commits, even if many releases fail together.
+const URGENT_INTERVAL: SignedDuration = SignedDuration::from_secs(1);
 
 /// A pass that writes a status branch. After [`StatusBranches::start_over`] it has no effect here.
 pub(crate) struct StatusPass {
@@ -119,8 +130,16 @@ impl StatusBranches {
             return None;
         }
         let last = branch.and_then(|branch| branch.written_at);
-        let at = last.and_then(|last| last.min(now).saturating_add(*interval).ok()).unwrap_or(now);
+        let interval = branch.map_or(*interval, |branch| branch.interval(*interval));
+        let at = last.and_then(|last| last.min(now).saturating_add(interval).ok()).unwrap_or(now);
         Some((writer.clone(), at))
+    }
+
+    /// Shortens the wait for the next write, because a pipeline waits for a failure.
+    pub(crate) fn hurry(&self, source: &SourceName) {
+        if let Some(branch) = self.state.lock().branches.get_mut(self.writer_of(source)) {
+            branch.is_urgent = true;
+        }
     }
 
     /// Removes the status of an agent that was deleted, or does not belong to `source` any more.
@@ -141,11 +160,16 @@ impl StatusBranches {
         StatusPass { writer: writer.clone(), term: self.state.lock().term }
     }
 
-    /// When the branch may be written next, if that is not now.
+    /// When the branch may be written next. `None`: now, and this write has all urgent news so far.
     pub(crate) fn too_early(&self, pass: &StatusPass, interval: SignedDuration, now: Timestamp) -> Option<Timestamp> {
-        // If the clock was set back, the time of the last commit can be in the future.
-        let last = self.with(pass, |branch| branch.written_at).flatten().filter(|last| *last <= now)?;
-        last.saturating_add(interval).ok().filter(|due| *due > now)
+        self.with(pass, |branch| {
+            // If the clock was set back, the time of the last commit can be in the future.
+            let last = branch.written_at.filter(|last| *last <= now);
+            let due =
+                last.and_then(|last| last.saturating_add(branch.interval(interval)).ok()).filter(|due| *due > now);
+            branch.is_urgent &= due.is_some();
+            due
+        })?
     }
 
     pub(crate) fn knows_all_agents(&self, pass: &StatusPass) -> bool {

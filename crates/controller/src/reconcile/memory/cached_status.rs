@@ -15,6 +15,8 @@ pub(crate) struct CachedStatus {
     pub(super) config_commit: Option<CommitSha>,
     /// Whether it says that the manifest is not applied.
     pub(super) shows_sync_problem: bool,
+    /// See [`AgentStatus::shows_failure`].
+    pub(super) shows_failure: bool,
     pub(super) rank: DashboardRank,
     whole: PackedValue<AgentStatus>,
 }
@@ -27,6 +29,7 @@ impl CachedStatus {
             agent: status.agent.clone(),
             config_commit: status.config_commit.clone(),
             shows_sync_problem: status.conditions.iter().any(|condition| condition.kind == synced),
+            shows_failure: status.shows_failure(),
             rank: DashboardRank::of(status),
             whole: PackedValue::new(status),
         })

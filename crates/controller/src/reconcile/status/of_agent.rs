@@ -7,6 +7,7 @@ use crate::reconcile::sources::Source;
 use crate::reconcile::telling::AgentNews;
 use crate::reconcile::{Controller, Task};
 use crate::telemetry::event;
+use serin_api::conditions::Reason;
 use serin_api::switches::is_suspended;
 use serin_base::ids::{AgentKey, CommitSha};
 use serin_base::object::Object;
@@ -27,17 +28,24 @@ impl Controller {
         let update = self.status.cache.update(agent, name, config_commit, live, evaluation);
         log_changes(agent, update.before.as_ref(), evaluation, &self.metrics);
         self.metrics.problems.set_suspended(agent, is_suspended(live));
-        if update.is_changed {
-            self.metrics.problems.set_of_agent(agent, update.problem.as_ref().map(|(reason, _)| reason.as_str()));
-        }
         let (report, is_first) = (&evaluation.report, update.before.is_none());
-        let mut due = self.tell(source, &AgentNews { live, report, problem: update.problem, is_first });
+        let is_of_own_pods = |(reason, _): &(String, String)| *reason == Reason::OriginalHasPods.to_string();
+        let quiet_until = update.own_pods_matter_at.filter(|at| now < *at || live.is_terminating());
+        let problem = update.problem.filter(|problem| !(is_of_own_pods(problem) && quiet_until.is_some()));
+        if update.is_changed || update.own_pods_matter_at.is_some() {
+            self.metrics.problems.set_of_agent(agent, problem.as_ref().map(|(reason, _)| reason.as_str()));
+        }
+        let mut due = self.tell(source, &AgentNews { live, report, problem, is_first });
+        due.extend(quiet_until.filter(|at| now < *at).map(|at| (Task::Agent(agent.clone()), at)));
         // Two sources can share a status branch. Then the status stays there.
         if let Some(left) = update.left
             && name.is_none_or(|name| branches.writer_of(name) != branches.writer_of(&left))
         {
             branches.agent_left(&left, agent);
             due.push((Task::Status(left), now));
+        }
+        if let Some(name) = name.filter(|_| update.has_new_failure) {
+            branches.hurry(name);
         }
         let has_news = update.is_changed || self.failures.of(&Task::Agent(agent.clone())).is_some();
         // Before its first commit, the status task polls all agents. Waking it for each agent would

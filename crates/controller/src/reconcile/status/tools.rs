@@ -94,8 +94,10 @@ impl Controller {
         let now = self.clock.now();
         // A known tool may be suspended for a while, or be ahead of Serin's last fetch.
         let mut tool = if sync.follows_branch && sync.commit.is_some() { before.unwrap_or_default() } else { before? };
+        // An error has a deadline of its own, but a pause has none.
+        let has_deadline = sync.error.as_ref().is_some_and(|error| error.state != ProblemState::Paused);
         let is_stalled =
-            sync.commit == tool.reported && sync.commit.as_ref() != Some(reader.reference) && sync.error.is_none();
+            sync.commit == tool.reported && sync.commit.as_ref() != Some(reader.reference) && !has_deadline;
         tool.behind_since = is_stalled.then(|| tool.behind_since.unwrap_or(now));
         tool.reported.clone_from(&sync.commit);
         tool.record.is_idle =

@@ -8,6 +8,9 @@ use serin_base::object::{Kind, Object, ObjectKey};
 const MODE: &str = "istio.io/dataplane-mode";
 const USE_WAYPOINT: &str = "istio.io/use-waypoint";
 
+/// This class of waypoints reads only the routes of Gateway API.
+const AGENTGATEWAY: &str = "istio-agentgateway-waypoint";
+
 const NEEDED: &str = "an ambient mesh splits traffic only with a waypoint";
 
 /// A pod with a sidecar is not in the ambient mesh.
@@ -48,6 +51,13 @@ pub(super) fn why_unused(world: &World) -> Option<String> {
     let found = related.objects.iter().find(|object| object.is_named_by(&key));
     let why = match (bound, found) {
         (Some(bound), _) if bound["status"] == "False" => format!("is not bound to the Service ({})", bound["reason"]),
+        (_, Some(gateway)) if gateway.text("/spec/gatewayClassName") == Some(AGENTGATEWAY) => {
+            let (namespace, name) = (&key.namespace, &key.name);
+            return Some(format!(
+                "waypoint {namespace}/{name} has the class {AGENTGATEWAY}, which ignores VirtualServices; \
+                 use the class istio-waypoint"
+            ));
+        }
         (_, Some(gateway)) if !is_ready(gateway) => "is not ready".to_owned(),
         (None, None) if related.unread.contains(&key.kind) => "cannot be read".to_owned(),
         (None, None) => "does not exist".to_owned(),

@@ -123,8 +123,7 @@ fn sources(agent: &AgentContext<'_>, side: AgentSide, since: Timestamp) -> Vec<L
 fn traffic_since(rollout: &ActiveRollout) -> Option<Timestamp> {
     let has_weight = |step| matches!(Step::read(step), Some(Step::SetWeight(weight)) if weight > Weight::ZERO);
     let first = rollout.steps.iter().position(has_weight).unwrap_or(rollout.steps.len());
-    let earlier = rollout.completed_at.iter().take(first).next_back();
-    (rollout.steps_done()? >= first).then(|| earlier.copied().unwrap_or(rollout.started_at))
+    (rollout.steps_done()? >= first).then(|| rollout.start_of_step(first))
 }
 
 /// Requests the reads that are due, and looks at those after the promotion.
