@@ -66,7 +66,7 @@ pub(crate) async fn patiently<F: Future<Output = bool>>(count: u64, what: &str, 
 }
 
 /// A valid pack. With an invalid one, each agent would be degraded, and have a long message.
-const PACK_JSON: &str = concat!(
+pub(crate) const PACK_JSON: &str = concat!(
     r#"{"id": "pack", "name": "Pack", "version": "1.0.0", "template_engine": {"version": "v1", "syntax": "{{variable}}"}, "#,
     r#""prompts": {"default": {"id": "default", "name": "Default", "version": "1.0.0", "system_template": "Be brief."}}}"#,
 );

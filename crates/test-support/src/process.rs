@@ -101,7 +101,7 @@ pub fn install_hook(repository: &Path, hook: &str, script: &str) {
 }
 
 /// The binary that cargo has built for the running test or benchmark.
-pub(crate) fn serin_binary() -> &'static Path {
+pub fn serin_binary() -> &'static Path {
     static PATH: OnceLock<PathBuf> = OnceLock::new();
     PATH.get_or_init(|| std::env::var_os("CARGO_BIN_EXE_serin").expect("cargo sets CARGO_BIN_EXE_serin").into())
 }
