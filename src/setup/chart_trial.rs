@@ -25,15 +25,18 @@ pub(crate) struct ChartTrial<'a> {
 }
 
 impl ChartTrial<'_> {
-    /// Whether the Deployment has the label of this chart, or the chart renders it.
-    pub(crate) fn makes_deployment(&self) -> bool {
+    /// Whether the Deployment has the label of this chart.
+    pub(crate) fn is_in_label(&self) -> bool {
         let metadata = self.team.documents(&TreePath::new(below(self.chart, CHART_FILE))).pop().unwrap_or_default();
         let label = metadata["name"]
             .as_str()
             .zip(metadata["version"].as_str())
             .map(|(name, version)| format!("{name}-{version}"));
         label.is_some() && self.deployment.label("helm.sh/chart") == label.as_deref()
-            || self.render(&[]).iter().any(|object| self.is_deployment(object))
+    }
+
+    pub(crate) fn renders_deployment(&self) -> bool {
+        self.render(&[]).iter().any(|object| self.is_deployment(object))
     }
 
     pub(crate) fn gives_live_image(&self, values: &[Value]) -> bool {

@@ -5,15 +5,13 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use super::layout::{bases, below, is_in};
-use super::repository::TeamRepository;
+use super::layout::{below, is_in};
+use super::repository::{RELEASE_KINDS, TeamRepository};
 use super::revert_paths::{release_name, release_of};
 use serin_api::deploy_tool::{DeployTool, local_paths};
 use serin_base::ids::TreePath;
 use serin_base::object::{Object, items};
 use serin_revert::render::CHART_FILE;
-
-const RELEASE_KINDS: [&str; 3] = ["Application", "HelmRelease", "Kustomization"];
 
 /// A Deployment, and the objects that deploy it and other apps.
 pub(crate) struct DeployedApp<'a> {
@@ -54,7 +52,7 @@ impl TeamRepository<'_> {
                 && target.is_none_or(|target| target == app.deployment.namespace())
         };
         let mut defined = Vec::new();
-        for file in self.mentioning(&name) {
+        for file in self.with_release(&name) {
             defined.extend(self.documents(file).into_iter().filter(is_own).map(|release| (file, release)));
         }
         let only = if let [only] = &defined[..] { Some(only) } else { None };
@@ -92,8 +90,9 @@ impl TeamRepository<'_> {
 
     /// The kustomizations that are built from a `file`, and are no base of another one.
     fn overlays_of(&self, file: &TreePath) -> Vec<String> {
-        let bases = bases(self.yaml);
-        let is_overlay = |directory: &&String| !bases.values().flatten().any(|base| base == *directory);
+        let bases = self.bases();
+        let used = BTreeSet::from_iter(bases.values().flatten());
+        let is_overlay = |directory: &&String| !used.contains(directory);
         bases.keys().filter(is_overlay).filter(|overlay| self.is_built_from(overlay, file)).cloned().collect()
     }
 
@@ -176,7 +175,7 @@ impl TeamRepository<'_> {
 
     /// Whether the kustomization in `directory`, or one of its bases, has or names a `file`.
     fn is_built_from(&self, directory: &str, file: &TreePath) -> bool {
-        let bases = bases(self.yaml);
+        let bases = self.bases();
         let mut reached = BTreeSet::new();
         let mut next = vec![directory];
         while let Some(path) = next.pop() {

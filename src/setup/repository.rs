@@ -1,15 +1,20 @@
 //! Questions about the YAML files of the team's repository. Pure.
 
+use std::collections::BTreeMap;
 use std::path::Path;
+use std::sync::OnceLock;
 
 use serde_json::Value;
 
-use super::layout::{YamlFiles, below, is_in, mentioning};
+use super::layout::{YamlFiles, bases, below, is_in, mentioning};
 use serin_api::workload::{as_agent, pod_source};
+use serin_base::encoding::decode_lossy;
 use serin_base::ids::TreePath;
 use serin_base::object::fields::changed_leaves;
 use serin_base::object::{Object, items};
 use serin_revert::render::{CHART_FILE, KUSTOMIZATION_FILES, resolve, yaml_values};
+
+pub(super) const RELEASE_KINDS: [&str; 3] = ["Application", "HelmRelease", "Kustomization"];
 
 pub(crate) struct TeamRepository<'a> {
     pub(crate) root: &'a Path,
@@ -18,9 +23,21 @@ pub(crate) struct TeamRepository<'a> {
     pub(crate) named: &'a str,
     /// The values files that the user has named.
     pub(crate) values: &'a [String],
+    /// The searches ask for the same files again and again.
+    parsed: BTreeMap<&'a TreePath, OnceLock<Vec<Value>>>,
+    bases: OnceLock<BTreeMap<String, Vec<String>>>,
 }
 
-impl TeamRepository<'_> {
+impl<'a> TeamRepository<'a> {
+    pub(crate) fn new(root: &'a Path, yaml: &'a YamlFiles, named: &'a str, values: &'a [String]) -> Self {
+        let parsed = yaml.keys().map(|file| (file, OnceLock::new())).collect();
+        Self { root, yaml, named, values, parsed, bases: OnceLock::new() }
+    }
+
+    /// See [`bases`].
+    pub(crate) fn bases(&self) -> &BTreeMap<String, Vec<String>> {
+        self.bases.get_or_init(|| bases(self.yaml))
+    }
     pub(crate) fn is_chart(&self, directory: &str) -> bool {
         self.yaml.contains_key(&TreePath::new(below(directory, CHART_FILE)))
     }
@@ -50,15 +67,31 @@ impl TeamRepository<'_> {
     /// A `path` from the root of the repository, if it has manifests.
     pub(crate) fn existing(&self, path: &str) -> Option<String> {
         let path = resolve(&TreePath::new(""), path)?.to_string();
-        (!path.is_empty() && self.yaml.keys().any(|file| is_in(file.as_str(), &path))).then_some(path)
+        let first_inside = self.yaml.range(TreePath::new(format!("{path}/"))..).next();
+        let has_files = first_inside.is_some_and(|(file, _)| is_in(file.as_str(), &path));
+        (!path.is_empty() && (has_files || self.yaml.contains_key(&TreePath::new(&path)))).then_some(path)
     }
 
     pub(crate) fn mentioning(&self, word: &str) -> impl Iterator<Item = &TreePath> {
         mentioning(self.yaml, word).map(|(file, _)| file)
     }
 
+    /// The files that may define an Application, a HelmRelease or a Kustomization with this `name`.
+    pub(crate) fn with_release(&self, name: &str) -> impl Iterator<Item = &TreePath> {
+        self.mentioning(name).filter(|file| {
+            let text = decode_lossy(&self.yaml[*file]);
+            RELEASE_KINDS.iter().any(|kind| text.contains(kind))
+        })
+    }
+
+    /// The files with a `word` outside of their comments, which fill most of a chart's values.
+    pub(crate) fn with_value(&self, word: &str) -> impl Iterator<Item = &TreePath> {
+        let has_word = move |line: &str| line.contains(word) && !line.trim_start().starts_with('#');
+        self.mentioning(word).filter(move |file| decode_lossy(&self.yaml[*file]).lines().any(has_word))
+    }
+
     pub(crate) fn documents(&self, file: &TreePath) -> Vec<Value> {
-        yaml_values(file, &self.yaml[file])
+        self.parsed[file].get_or_init(|| yaml_values(file, &self.yaml[file])).clone()
     }
 
     pub(crate) fn leaves(&self, file: &TreePath) -> Vec<(String, String)> {

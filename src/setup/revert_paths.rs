@@ -9,7 +9,7 @@ use regex::bytes::Regex;
 use serde_json::Value;
 
 use super::chart_trial::ChartTrial;
-use super::layout::{bases, below, directory_of, is_go_template, is_in, own_kustomizations};
+use super::layout::{below, directory_of, is_go_template, is_in, own_kustomizations};
 use super::prefer;
 use super::repository::{TeamRepository, has_live_image, image_of};
 use serin_api::deploy_tool::{DeployTool, local_paths};
@@ -51,9 +51,8 @@ impl TeamRepository<'_> {
             proposed = self.with_image(deployment, applies.as_deref());
         }
         // Other environments may share a base.
-        let mut bases = bases(self.yaml);
-        let of_confirmed = proposed.confirmed.iter().filter_map(|path| bases.remove(path)).flatten();
-        proposed.unconfirmed.extend(of_confirmed.filter_map(|base| self.existing(&base)));
+        let of_confirmed = proposed.confirmed.iter().filter_map(|path| self.bases().get(path)).flatten();
+        proposed.unconfirmed.extend(of_confirmed.filter_map(|base| self.existing(base)));
         for key in used_by_pods(deployment).iter().filter(|key| key.kind == Kind::CONFIG_MAP) {
             self.add_config_map(key, find(key), &mut proposed);
         }
@@ -92,7 +91,7 @@ impl TeamRepository<'_> {
             ["Application", "HelmRelease"].iter().any(|kind| it["kind"] == *kind) && it["metadata"]["name"] == name
         };
         let (mut paths, mut specs) = (BTreeSet::new(), Vec::from_iter(live.map(|it| it.spec().clone())));
-        for file in self.mentioning(name) {
+        for file in self.with_release(name) {
             for release in self.documents(file).into_iter().filter(is_release) {
                 paths.insert(if release["spec"]["valuesFrom"].is_null() {
                     file.to_string()
@@ -115,13 +114,13 @@ impl TeamRepository<'_> {
                 .iter()
                 .any(|(key, value)| key.to_lowercase().contains("image") && ImageRef::parse(value).name == image.name)
         };
-        let mut files = Vec::from_iter(self.mentioning(image.name).filter(names_image));
+        let mut files = Vec::from_iter(self.with_value(image.name).filter(names_image));
         files.retain(|file| !file.as_str().contains("compose"));
         prefer(&mut files, |file| applies.is_some_and(|path| is_in(file.as_str(), path)));
         let sets_tag = |file: &&TreePath| {
             self.leaves(file).iter().any(|(key, value)| key.ends_with("image.tag") && value == image.tag)
         };
-        let values = self.mentioning(image.tag).filter(|file| {
+        let values = self.with_value(image.tag).filter(|file| {
             !image.tag.is_empty() && applies.is_none() && self.documents(file).iter().all(|it| it["kind"].is_null())
         });
         let files = BTreeSet::from_iter(files.into_iter().chain(values.filter(sets_tag)));
@@ -140,8 +139,8 @@ impl TeamRepository<'_> {
         let Some((file, _)) =
             self.yaml.get_key_value(&TreePath::new(below(unit, "values.yaml"))).filter(|_| self.is_chart(unit))
         else {
-            let overlays = bases(self.yaml).into_iter().filter(|(_, bases)| bases.iter().any(|base| base == unit));
-            return overlays.map(|(overlay, _)| overlay).filter(|overlay| !overlay.is_empty()).collect();
+            let overlays = self.bases().iter().filter(|(_, bases)| bases.iter().any(|base| base == unit));
+            return overlays.map(|(overlay, _)| overlay.clone()).filter(|overlay| !overlay.is_empty()).collect();
         };
         let defaults = self.documents(file).pop().unwrap_or_default();
         let fits = |document: &Value| {
@@ -169,11 +168,17 @@ impl TeamRepository<'_> {
     ) -> BTreeSet<String> {
         let trials =
             units.iter().filter(|unit| self.is_chart(unit)).map(|chart| ChartTrial { team: self, chart, deployment });
-        let [trial] = &Vec::from_iter(trials.filter(ChartTrial::makes_deployment))[..] else { return BTreeSet::new() };
+        // Helm takes up to a second for each chart, and many charts can have the same image.
+        let (mut makers, others): (Vec<_>, Vec<_>) = trials.partition(ChartTrial::is_in_label);
+        if makers.is_empty() {
+            makers = others.into_iter().filter(ChartTrial::renders_deployment).collect();
+        }
+        let [trial] = &makers[..] else { return BTreeSet::new() };
+        let files =
+            files.iter().filter(|file| self.unit_of(file) == trial.chart || !self.is_chart(&self.unit_of(file)));
         let mut confirmed = BTreeSet::from([trial.chart.to_owned()]);
         if !trial.gives_live_image(&[])
-            && let [values] =
-                Vec::from_iter(files.iter().filter(|file| trial.gives_live_image(&self.documents(file))))[..]
+            && let [values] = Vec::from_iter(files.filter(|file| trial.gives_live_image(&self.documents(file))))[..]
         {
             confirmed.insert(values.to_string());
         }

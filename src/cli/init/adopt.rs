@@ -46,7 +46,7 @@ pub(super) fn plan(
     given: &GivenSettings,
     environment: &Environment,
 ) -> Result<InitPlan, Failure> {
-    let TeamRepository { root, yaml, named, values } = *repository;
+    let TeamRepository { root, yaml, named, values, .. } = *repository;
     let may_be_rerun = args.quality_gate.drafts_rules() && args.extend.is_none();
     let mut candidates = layout::candidates(yaml, named);
     if may_be_rerun {
@@ -60,7 +60,7 @@ pub(super) fn plan(
         if may_be_rerun && let Some(agent) = agent_of(&team, args) {
             let of_source = files_in(yaml, if packaging == Packaging::Plain { &directory } else { OWN_DIRECTORY });
             if rerun::is_rerun(args, &of_source, &agent)? {
-                let repository = TeamRepository { yaml: &of_source, ..*repository };
+                let repository = TeamRepository::new(root, &of_source, named, values);
                 return existing::plan(&agent.to_string(), args, &repository, given, environment);
             }
         }

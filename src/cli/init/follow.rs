@@ -107,7 +107,7 @@ pub(super) fn plan(
     let directory = below(&source.path, &agent.namespace);
     let name = format!("{}.yaml", agent.name);
     let file = below(&directory, &name);
-    let mut known = objects_mentioning(team.yaml, "Provider", &agent.namespace);
+    let mut known = objects_mentioning(team.yaml, &Kind::PROVIDER.group, &agent.namespace);
     known.retain(|object| object.is_of(&Kind::PROVIDER));
     known.extend_from_slice(&neighbours.objects);
     let uses_cluster = args.rendered.is_none() || args.quality_gate.yes;

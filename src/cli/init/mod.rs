@@ -151,7 +151,7 @@ pub(super) fn run(args: &InitArgs, given: &GivenSettings, environment: &Environm
     let follow = args.follow || mode::follows_by_default(args, &yaml, given, environment);
     let args = &InitArgs { follow, ..args.clone() };
     yaml.retain(|file, _| args.follow || !is_go_template(file));
-    let repository = TeamRepository { root: &root, yaml: &yaml, named: &named, values: &values };
+    let repository = TeamRepository::new(&root, &yaml, &named, &values);
     let plan = match &args.agent {
         Some(name) => existing::plan(name, args, &repository, given, environment)?,
         None if args.follow => follow::plan(args, &repository, given, environment)?,
