@@ -276,7 +276,7 @@ fn is_yaml(config_map: &Object, text: &str) -> bool {
 fn filled_lines(text: &str) -> impl Iterator<Item = (Position, &str)> {
     let lines = (1..).zip(text.lines());
     let lines = lines.map(|(line, text)| (Position { line, column: 1 }, without_byte_order_mark(text)));
-    lines.filter(|(_, text)| !text.trim().is_empty())
+    lines.filter(|(_, text)| !text.replace('\u{200b}', "").trim().is_empty())
 }
 
 fn error(at: Position, why: impl Into<String>) -> Diagnostic {

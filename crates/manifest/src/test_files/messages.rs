@@ -10,6 +10,18 @@ const SEPARATOR: &str = "\n\n";
 /// The types of the parts with text, in the Chat Completions API and in the Responses API.
 const TEXT_PARTS: [&str; 3] = ["text", "input_text", "output_text"];
 
+/// The names of calls and of their results end with these letters, apart from a plural.
+const CALL_NAMES: [&str; 8] = [
+    "toolcall",
+    "tooluse",
+    "toolsused",
+    "toolinvocation",
+    "toolresult",
+    "functioncall",
+    "functionresponse",
+    "intermediatestep",
+];
+
 /// A recorded conversation.
 #[derive(Default)]
 pub(super) struct Recording {
@@ -43,7 +55,8 @@ impl Recording {
             let invalid = |why: &str, hint| InvalidMessages { why: format!("messages[{index}].{why}"), hint };
             let content = || {
                 let hint = r#"write the text itself, or [{"type": "text", "text": "..."}]"#;
-                MessageContent::read(&message["content"])
+                // The AI SDK has `parts` instead.
+                MessageContent::read(message.get("content").unwrap_or(&message["parts"]))
                     .ok_or_else(|| invalid("content: expected a string or a list of parts", hint))
             };
             match message["role"].as_str() {
@@ -84,7 +97,7 @@ impl Recording {
         let Some(turn) = self.turns.last_mut() else { return };
         append(&mut turn.answer, &content.text);
         append(&mut turn.answer, message["refusal"].as_str().unwrap_or_default());
-        turn.has_called_tool |= content.has_tool_part || has_tool_call(message);
+        turn.has_called_tool |= content.has_tool_part || contains_tool_call(message);
     }
 
     /// The agent runs its own tools, so the history has neither calls nor their results.
@@ -111,16 +124,34 @@ impl MessageContent {
         let kind = part["type"].as_str().unwrap_or(TEXT_PARTS[0]);
         match part.as_str().or(part["text"].as_str()).or(part["refusal"].as_str()) {
             Some(text) if TEXT_PARTS.contains(&kind) || kind == "refusal" => append(&mut self.text, text),
-            _ if kind.contains("tool") || kind.contains("function") => self.has_tool_part = true,
+            _ if kind.contains("tool") || kind.contains("function") || has_tool_call(part) => self.has_tool_part = true,
             _ => self.has_other_part = true,
         }
     }
 }
 
-/// Whether an `object` is a message with calls, or a call in the Responses API or in Anthropic's.
+/// Whether an `object` itself has a call or its result, is one, or says that the model has stopped
+/// for one. Each vendor spells these words in its own way.
 pub(super) fn has_tool_call(object: &Value) -> bool {
-    let is_call = object["type"].as_str().is_some_and(|kind| kind.ends_with("_call") || kind.ends_with("tool_use"));
-    is_call || has_call(&object["tool_calls"]) || has_call(&object["function_call"])
+    let is_call = |name: &str| {
+        let letters = name.to_lowercase().replace(['_', '-'], "");
+        CALL_NAMES.iter().any(|call| letters.trim_end_matches('s').ends_with(call))
+    };
+    let shows_call = |(name, field): (&String, &Value)| match field.as_str() {
+        Some(kind) if name == "type" => kind.ends_with("_call") || kind.starts_with("tool-") || is_call(kind),
+        Some(reason) if name.to_lowercase().ends_with("reason") => is_call(reason),
+        Some(_) | None => is_call(name) && has_call(field),
+    };
+    object.as_object().is_some_and(|fields| fields.iter().any(shows_call))
+}
+
+/// The same at any depth.
+fn contains_tool_call(value: &Value) -> bool {
+    match value {
+        Value::Object(fields) => has_tool_call(value) || fields.values().any(contains_tool_call),
+        Value::Array(items) => items.iter().any(contains_tool_call),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => false,
+    }
 }
 
 /// Whether an `object` is a message of the assistant that has a text.

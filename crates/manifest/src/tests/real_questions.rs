@@ -232,6 +232,27 @@ fn a_log_of_model_calls_gives_only_questions_that_got_a_text() {
 }
 
 #[test]
+fn a_call_is_seen_beside_a_text_in_the_spelling_of_each_vendor() {
+    let call = json!({"name": "cancel"});
+    for answer in [
+        json!({"content": [{"text": "On it."}, {"toolUse": call}]}),
+        json!({"content": "On it.", "toolCalls": [call]}),
+        json!({"content": "On it.", "toolInvocations": [call]}),
+        json!({"content": "On it.", "additional_kwargs": {"tool_calls": [call]}}),
+        json!({"content": "redacted", "finish_reason": "tool_calls"}),
+        json!({"content": "On it.", "stopReason": "tool_use"}),
+        json!({"parts": [{"type": "text", "text": "On it."}, {"type": "tool-cancel"}]}),
+    ] {
+        let answer = with(answer, "role", "assistant".into());
+        let beside = with(chat(&["user: Cancel 1"]), "output", json!({"message": answer}));
+        let inside = json!({"messages": [{"role": "user", "content": "Cancel 2"}, answer]});
+        let harmless = with(answered("Boots?"), "request", json!({"tools": [call], "parallel_tool_calls": true}));
+        let files = Files::recorded(&[beside, inside, harmless]);
+        assert_eq!(files.notes(), ["r.jsonl: skipping lines 1, 2, because the last answer called a tool"], "{answer}");
+    }
+}
+
+#[test]
 fn an_error_has_a_line_and_a_hint_but_no_text_of_a_user() {
     let good = answered("secret");
     let action = chat(&["user: secret", "tool: ok"]);

@@ -57,16 +57,24 @@ impl ApprovalRequests {
             self.has_any = true;
             self.mention(requests);
         }
+        let lists = object.as_object().into_iter().flatten().filter_map(|(name, list)| Some((name, list.as_array()?)));
+        for call in lists.filter(|(name, _)| lists_withheld_calls(name)).flat_map(|(_, calls)| calls) {
+            self.add_request(call);
+        }
         if !is_request(object) {
             return false;
         }
+        self.add_request(object);
+        true
+    }
+
+    fn add_request(&mut self, object: &Value) {
         self.has_any = true;
         self.mention(object);
         match ToolCall::name_in(object).filter(|name| name.len() <= MAX_TEXT_BYTES) {
             Some(ADK_REQUEST) => self.failures = FailedCalls::Placeholders,
             name => self.named.extend(name.map(str::to_owned)),
         }
-        true
     }
 
     /// Those of the `called` tools that wait at the `end` of the turn, and those that only a
@@ -103,12 +111,19 @@ impl ApprovalRequests {
     }
 }
 
+/// Whether a type or a name, such as `pending_approvals`, says that a person has yet to approve.
+fn asks(kind: &str) -> bool {
+    let kind = kind.to_lowercase();
+    kind.contains("approval")
+        && (kind.ends_with("approval") || ["request", "required", "pending"].iter().any(|it| kind.contains(it)))
+}
+
+/// Claude's Agent SDK lists the calls that nobody has allowed in `permission_denials`.
+fn lists_withheld_calls(name: &str) -> bool {
+    asks(name) || name == "permission_denials"
+}
+
 fn is_request(object: &Value) -> bool {
-    let asks = |kind: &str| {
-        let kind = kind.to_lowercase();
-        kind.contains("approval")
-            && (kind.ends_with("approval") || ["request", "required", "pending"].iter().any(|it| kind.contains(it)))
-    };
     // Agno keeps the flag after a person has confirmed the call.
     let is_unconfirmed = object["requires_confirmation"] == true && object["confirmed"] != true;
     let states = ["state", "status"].into_iter().filter_map(|field| object[field].as_str());

@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::events::{is_set, types_of};
 use serin_api::analysis::conversation::ToolCall;
 
-const ID_FIELDS: [&str; 6] = ["toolCallId", "tool_call_id", "call_id", "tool_use_id", "tool_id", "id"];
+const ID_FIELDS: [&str; 7] = ["toolCallId", "tool_call_id", "call_id", "callId", "tool_use_id", "tool_id", "id"];
 const RESULT_FIELDS: [&str; 5] = ["result", "output", "response", "content", "tool_output"];
 const ERROR_FLAGS: [&str; 4] = ["is_error", "isError", "tool_call_error", "error"];
 

@@ -182,13 +182,13 @@ pub(super) fn called_tools(document: &Value) -> Vec<ToolCall> {
     }
 }
 
-/// A call or a list of calls. An event can wrap its call in `data`.
+/// A call or a list of calls. An event can wrap its call, as OpenAI's Agents SDK does in `rawItem`.
 fn calls_in(calls: &Value) -> Vec<ToolCall> {
     if let Value::Array(calls) = calls {
         return calls.iter().flat_map(calls_in).collect();
     }
-    let call = ToolCall::read(calls).or_else(|| ToolCall::read(&calls["data"]));
-    Vec::from_iter(call)
+    let places = [calls, &calls["data"], &calls["rawItem"], &calls["raw_item"]];
+    Vec::from_iter(places.into_iter().find_map(ToolCall::read))
 }
 
 fn is_end_marker(text: &str) -> bool {

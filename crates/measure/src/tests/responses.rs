@@ -384,6 +384,8 @@ async fn the_requests_for_approval_of_other_frameworks_are_recognized() {
         json!({"type": "mcp_approval_request", "name": "pay_back"}),
         json!({"functionCall": {"name": "adk_request_confirmation", "args": {"originalFunctionCall": {"id": "c1"}}}}),
         json!({"tool_name": "pay_back", "requires_confirmation": true}),
+        json!({"pending_approvals": [{"id": "c1", "name": "pay_back"}]}),
+        json!({"permission_denials": [{"tool_use_id": "c1", "tool_name": "pay_back"}]}),
     ] {
         let shown = request.to_string();
         let asking = app(move |topic| {
@@ -392,6 +394,16 @@ async fn the_requests_for_approval_of_other_frameworks_are_recognized() {
         let found = compare(&running, &asking.await).await;
         assert_eq!(found.loss.map(|it| it.loss), Some(Loss::Approval("pay_back".to_owned())), "{shown}");
     }
+}
+
+#[tokio::test]
+async fn the_items_of_the_agents_sdk_of_openai_wrap_their_calls() {
+    let item = |kind: &str, output: Value| json!({"type": kind, "rawItem": {"callId": "c1", "name": "pay_back", "output": output}});
+    let running =
+        app(move |topic| with_field(topic, "newItems", json!([item("tool_call_output_item", "paid".into())])));
+    let asking = app(move |topic| with_field(topic, "interruptions", json!([item("tool_approval_item", Value::Null)])));
+    let found = compare(&running.await, &asking.await).await;
+    assert_eq!(found.loss.map(|it| it.loss), Some(Loss::Approval("pay_back".to_owned())));
 }
 
 /// Calls a tool in each case, and then sends the `rest`.
