@@ -152,8 +152,14 @@ fn compare(place: &Path, timeline: String, update: bool) -> Result<(), TestFailu
         let failed = |error| TestFailure::Invalid(format!("{}: {error}", expected_in.display()));
         return fs::write(&expected_in, timeline).map_err(failed);
     }
+    let expected = match text_of(files::read(&expected_in, MAX_TIMELINE_BYTES)) {
+        Err(error) if error.kind() != ErrorKind::NotFound => {
+            return Err(TestFailure::Invalid(format!("cannot read {}: {error}", expected_in.display())));
+        }
+        read => read.unwrap_or_default(),
+    };
     // On Windows, git can change the line endings.
-    let expected = text_of(files::read(&expected_in, MAX_TIMELINE_BYTES)).unwrap_or_default().replace("\r\n", "\n");
+    let expected = expected.replace("\r\n", "\n");
     if timeline == expected {
         return Ok(());
     }

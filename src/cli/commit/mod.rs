@@ -228,7 +228,8 @@ impl AgentInGit {
                 rejected.candidate.title
             ))
             .hint(&format!(
-                "to test it again, run `serin retry {key}`; to return to an earlier release, run `serin rollback {key}`"
+                "to test it again, run `serin retry {key}`, with `--accept REASON` if the change is intended; \
+                 to return to an earlier release, run `serin rollback {key}`"
             ));
         }
         if self.deploy_record().is_some() {

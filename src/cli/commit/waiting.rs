@@ -9,6 +9,7 @@ use crate::cli::commit::{AgentInGit, nothing_to_do};
 use crate::cli::exit::Failure;
 use crate::cli::output::print_note;
 use serin_base::ids::CommitSha;
+use serin_engine::state::followed::DeployRecord;
 
 const SLOW_GIT: Duration = Duration::from_secs(10);
 /// Enough for the default poll interval, and for the rollback of an earlier candidate.
@@ -52,6 +53,11 @@ impl RolloutWait {
         fetched: Option<&CommitSha>,
     ) -> Result<bool, Failure> {
         let (Some(fetched), Ok(status)) = (fetched, &agent.status) else { return Ok(false) };
+        // A revert starts no rollout, so there is no reason to wait until it is deployed.
+        let is_reverted = agent.deploy_record().is_some_and(DeployRecord::is_reverted);
+        if is_reverted && status.rollout.is_none() && !agent.has_unrecorded_commit {
+            return Ok(false);
+        }
         let has_other = agent.check_rollout_of("").is_err();
         if has_other || fetched != tip && status.rollout.is_none() {
             self.behind_at = Instant::now();

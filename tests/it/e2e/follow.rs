@@ -209,6 +209,9 @@ async fn the_first_failure_is_reverted_without_a_revision_and_the_cluster_has_ea
     fail("2.0.0").await;
     wait("3m", 1, "rolled back image bot:2.0.0");
     assert_eq!(site.server_file(VALUES), "tag: 1.0.0\nhost: shop\n");
+    site.clone.pull();
+    let refused = serin_in(site.clone.directory(), &["promote", AGENT, "-n", &site.namespace, "--yes", &kubeconfig]);
+    assert!(refused.code != 0 && !refused.stderr.contains("has not started within"), "{}", refused.stderr);
     deploy("1.0.0").await;
     wait("3m", 0, "stable runs image bot:1.0.0");
     wait_for(no_clone.path(), &bad[..8], 1, "rolled back image bot:2.0.0");

@@ -89,6 +89,11 @@ fn the_removal_of_an_app_calls_nobody_and_ends_its_pods_in_steps() {
     test.run_looking(300, |test| {
         assert!(test.live_agent().is_none() || !test.health().1.contains("not allowed"), "{:?}", test.health());
         let pods = test.live(Kind::DEPLOYMENT, "agent-stable").and_then(|stable| stable.integer("/spec/replicas"));
+        let is_explained = |status: &Value| status.to_string().contains("being deleted");
+        let status = test.live_agent().and_then(|agent| {
+            agent.at("/status/conditions").filter(|_| agent.at("/status/rollout").is_some_and(is_explained)).cloned()
+        });
+        assert!(status.is_none_or(|conditions| !conditions.to_string().contains("replicas to 0")));
         if steps.last().is_none_or(|(last, _)| *last != pods) {
             steps.push((pods, test.clock.now().as_second()));
         }

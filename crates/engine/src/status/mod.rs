@@ -248,7 +248,9 @@ pub const NO_PROVIDERS: &str = "the agent has no Providers";
 pub(crate) fn render_deleted(agent: &Object, message: &str) -> Object {
     let mut status = owned_fields(agent, FieldManager::Rollout, Part::Status);
     let mut conditions = status.at("/status/conditions").and_then(Value::as_array).cloned().unwrap_or_default();
-    conditions.retain(|condition| condition["type"] != *ConditionType::RolloutActive.to_string());
+    // `Guarded` would advise taking the pods from the Deployment that is about to serve alone.
+    let outdated = [ConditionType::RolloutActive, ConditionType::Guarded].map(|kind| kind.to_string());
+    conditions.retain(|condition| !outdated.iter().any(|kind| condition["type"] == **kind));
     status.set(&["status", "conditions"], conditions);
     status.set(&["status", "rollout"], json!({"active": false, "message": message, "currentWeight": 0}));
     status

@@ -110,7 +110,9 @@ pub(crate) fn why_canaries_stay(world: &World) -> Option<String> {
 fn why_needed(world: &World, objects: &ToolObjects) -> Option<String> {
     objects.deployment.as_ref().or(objects.service.as_ref())?;
     if !objects.has_pods() {
-        return Some(format!("until Deployment {} has ready pods; set its replicas above 0", world.agent.name()));
+        let has_replicas = objects.deployment.as_ref().is_some_and(|live| Deployment::read(live).desired > 0);
+        let advice = if has_replicas { "" } else { "; set its replicas above 0" };
+        return Some(format!("until Deployment {} has ready pods{advice}", world.agent.name()));
     }
     let routings = external::in_use(&world.state, AgentRuntime::read(&world.agent).ok().as_ref());
     if routings.iter().any(|routing| external::can_fall_back(world, routing)) {
