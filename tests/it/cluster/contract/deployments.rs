@@ -38,8 +38,10 @@ pub(super) async fn pods_that_are_never_ready_exceed_the_progress_deadline(fixtu
     object.set(&["spec", "progressDeadlineSeconds"], 2);
     object.set(&["spec", "template", "metadata", "annotations", PODS_ANNOTATION], "never-ready");
     let first = create(fixture, object).await;
-    let live = until(fixture, "the deadline is exceeded", &first.key(), |live| {
-        condition(live, "Progressing") == Some(("False", "ProgressDeadlineExceeded"))
+    // On a busy machine, the deadline can pass before the ReplicaSet reports its pods.
+    let live = until(fixture, "two pods have exceeded the deadline", &first.key(), |live| {
+        live.integer("/status/replicas") == Some(2)
+            && condition(live, "Progressing") == Some(("False", "ProgressDeadlineExceeded"))
     })
     .await;
     assert_eq!(condition(&live, "Available"), Some(("False", "MinimumReplicasUnavailable")));
