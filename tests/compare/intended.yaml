@@ -338,3 +338,10 @@
     old: &first_pod 'available pods: stable 3 x .*, candidate 1 x .*'
     new: *first_pod
     diverges: true
+  - why: The stable pods of an app that leaves end in steps, so that its own pods are not overloaded.
+    note: on one with test conversations or a followed Deployment
+    kind: scenario
+    input: followed-leaves
+    old: 'status: AgentRuntime shop/bot not found'
+    new: 'status: being deleted: .*'
+    diverges: true
