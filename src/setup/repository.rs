@@ -38,6 +38,7 @@ impl<'a> TeamRepository<'a> {
     pub(crate) fn bases(&self) -> &BTreeMap<String, Vec<String>> {
         self.bases.get_or_init(|| bases(self.yaml))
     }
+
     pub(crate) fn is_chart(&self, directory: &str) -> bool {
         self.yaml.contains_key(&TreePath::new(below(directory, CHART_FILE)))
     }

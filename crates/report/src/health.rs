@@ -10,7 +10,7 @@ use serin_api::conditions::{AgentHealth, ConditionType, Reason};
 use serin_engine::state::hold::HoldKind;
 use serin_engine::status::verdict::{ReleaseVerdict, VerdictCause, VerdictState};
 
-/// Enough for two pull requests.
+/// The time that an app may take to join or to leave Serin, which needs two pull requests.
 const TIME_TO_JOIN_OR_LEAVE: SignedDuration = SignedDuration::from_hours(4);
 
 impl AgentStatus {

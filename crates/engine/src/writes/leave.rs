@@ -18,7 +18,7 @@ use serin_api::names::{SHRUNK_ANNOTATION, TRACK_LABEL};
 use serin_api::workload::{WORKLOAD_KINDS, deployment_keys};
 use serin_base::object::{Kind, MergePatch, Object, Part};
 
-/// Each step ends one in so many pods, like the default `maxUnavailable` of a Deployment.
+/// Each step ends a quarter of the pods, like the default `maxUnavailable` of a Deployment.
 const SHRINK_STEPS: u32 = 4;
 
 /// Plans the next step. Returns what the deletion of the agent waits for.
@@ -70,7 +70,7 @@ fn shrink(world: &World, stable: &Arc<Object>, now: Timestamp, plan: &mut Plan) 
     true
 }
 
-/// When the proxies have noticed the last step of [`shrink`]. `None`: they have.
+/// The earliest time for the next step of [`shrink`]. `None`: it need not wait for the proxies.
 pub(crate) fn next_shrink_at(world: &World, now: Timestamp) -> Option<Timestamp> {
     let [key, _] = deployment_keys(&world.agent);
     let shrunk_at: Timestamp = world.live_at(&key)?.annotation(SHRUNK_ANNOTATION)?.parse().ok()?;

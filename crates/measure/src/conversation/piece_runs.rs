@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::events::StreamEvent;
 
-/// So many events of one shape are read one by one.
+/// The number of events with the same shape that are read one by one before joining starts.
 const FIRST_PIECES: usize = 16;
 
 /// The most text in a joined event, so that the limit on an answer still ends an endless stream.

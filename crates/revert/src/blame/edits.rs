@@ -81,7 +81,7 @@ pub struct CommitEdit {
     pub place: EditPlace,
     pub(crate) old: Value,
     pub new: Value,
-    /// Most rules ask for them, and a value can have 50 000.
+    /// The changed words, computed once. Most rules need them, and a value can have 50 000.
     words: Arc<OnceLock<WordChange>>,
 }
 
@@ -99,6 +99,7 @@ impl CommitEdit {
     pub(super) fn words(&self) -> &WordChange {
         self.words.get_or_init(|| WordChange::of_edit(self, str::to_owned))
     }
+
     /// Whether it changes several lines of a text, or several fields in a list.
     pub(super) fn has_several_parts(&self) -> bool {
         let lines = TextDiff::from_lines(self.old.as_str().unwrap_or_default(), self.new.as_str().unwrap_or_default());

@@ -55,7 +55,7 @@ pub fn rebase(commits: &mut [PathCommit]) {
     for (index, _) in merged.into_values() {
         commits[index].files = None;
     }
-    // A commit remembers the edits in its files.
+    // The files have changed, so discard the edits that each commit has cached.
     for commit in commits {
         *commit = PathCommit::new(commit.commit.clone(), commit.files.take());
     }

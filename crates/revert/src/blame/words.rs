@@ -80,7 +80,7 @@ impl WordChange {
     }
 }
 
-/// Takes the time of the smaller set.
+/// Adds `others` to a `set`, in a time that depends on the smaller of the two.
 fn add_all(set: &mut BTreeSet<String>, mut others: BTreeSet<String>) {
     if others.len() > set.len() {
         std::mem::swap(set, &mut others);

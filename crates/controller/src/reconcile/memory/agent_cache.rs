@@ -101,7 +101,7 @@ pub(crate) struct StatusUpdate {
     pub(crate) is_changed: bool,
     /// See [`AgentStatus::lasting_problem`]. The second value is the message of the agent.
     pub(crate) problem: Option<(String, String)>,
-    /// Whether the status has just begun to end `serin wait` with a failure.
+    /// Whether this status shows a failure, and the previous one did not.
     pub(crate) has_new_failure: bool,
     /// See [`AgentStatus::own_pods_matter_at`].
     pub(crate) own_pods_matter_at: Option<Timestamp>,

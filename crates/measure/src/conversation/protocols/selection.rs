@@ -148,7 +148,7 @@ impl SelectedAnswer {
     ) -> Result<Option<String>, String> {
         let mut selected = JoinedText::default();
         let mut guessed = GuessedText::default();
-        // Such a filter can leave out an event for its piece.
+        // A filter with `!=` can exclude an event because of its text, so each is read alone.
         let may_join = paths.answer.as_ref().is_none_or(|path| !path.text.contains("!="));
         while let Some(event) = events.next().await? {
             self.contents.add_event(&event);
