@@ -52,8 +52,8 @@ pub(super) fn with_each_record() -> Vec<Value> {
     let recorded = app.test.live(Kind::AGENT_ROLLOUT, "agent").unwrap();
     let mut status = recorded.at("/status").unwrap().clone();
     // A script has only a text, so it sets none of these.
-    let traits = json!({"awaited": ["pay"], "isCutOff": true, "hasStockText": true, "milliseconds": 9, "tokens": 9,
-        "resultBytes": 9, "failed": ["pay"], "items": {"sources": 2}, "wording": {"language": "German", "isRefusal": true, "showsReasoning": true},
+    let traits = json!({"awaited": ["pay"], "open": ["refund"], "isCutOff": true, "hasStockText": true, "milliseconds": 9,
+        "tokens": 9, "resultBytes": 9, "failed": ["pay"], "items": {"sources": 2}, "wording": {"language": "German", "isRefusal": true, "showsReasoning": true},
     });
     status["pods"]["releaseCheck"]["responses"]["0123"] = traits;
 
