@@ -45,6 +45,12 @@ impl StartFault {
     }
 }
 
+/// The image of the container or init container with this name, in the `spec` of a pod.
+pub fn image_of<'a>(spec: &'a Value, container: &str) -> Option<&'a str> {
+    let lists = ["containers", "initContainers"].into_iter().filter_map(|list| spec[list].as_array());
+    lists.flatten().find(|found| found["name"] == container)?["image"].as_str()
+}
+
 /// The spec violates `runAsNonRoot`, or names a key that its ConfigMap lacks. A Secret or a whole
 /// ConfigMap can come from an operator at any time.
 fn is_wrong_config(message: &str) -> bool {

@@ -12,10 +12,9 @@ use serin_api::duration::after;
 use serin_api::names::{REVISION_HASH_LABEL, TEMPLATE_HASH_LABEL};
 use serin_api::pods::{created, has_broken_container, time, why_failing};
 use serin_api::siblings::workload_name;
-use serin_api::start_fault::StartFault;
+use serin_api::start_fault::{StartFault, image_of};
 use serin_api::workload::STATEFUL_SET;
 use serin_base::object::Object;
-use serin_base::object::items;
 use serin_workload::AgentSide;
 
 /// A pod without a readiness probe is ready before its first crash.
@@ -231,11 +230,8 @@ fn proves_fault(pod: &Pod<'_>, old: &[&Pod<'_>]) -> bool {
     match StartFault::of(pod.object) {
         Some(StartFault::Crash | StartFault::Refused) => true,
         Some(StartFault::ImageNotFound { container }) => {
-            let image = |pod: &Pod<'_>| {
-                let mut containers = items(&pod.object.spec()["containers"]);
-                containers.find(|found| found["name"] == *container).map(|found| found["image"].clone())
-            };
-            old.iter().all(|old| image(old) != image(pod) || has_broken_container(old.object))
+            let image = image_of(pod.object.spec(), &container);
+            old.iter().all(|old| image_of(old.object.spec(), &container) != image || has_broken_container(old.object))
         }
         Some(StartFault::PullBackOff | StartFault::Outside) | None => false,
     }
@@ -276,6 +272,26 @@ mod tests {
             "spec": spec, "status": {"observedGeneration": 1, "currentRevision": "good", "updateRevision": "good"},
         }));
         AppWorkload { object: set, pods: Some(vec![pod]) }.progress(Timestamp::UNIX_EPOCH)
+    }
+
+    #[test]
+    fn a_missing_image_of_an_init_container_is_proof_only_if_it_is_new() {
+        let with_image = |image: &str, status: Value| {
+            let spec = json!({"containers": [{"name": "app"}], "initContainers": [{"name": "init", "image": image}]});
+            let pod =
+                json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "a"}, "spec": spec, "status": status});
+            Object::from_value(pod).unwrap()
+        };
+        let waiting = json!({"reason": "ErrImagePull", "message": "code = NotFound"});
+        let status =
+            json!({"initContainerStatuses": [{"name": "init", "ready": false, "state": {"waiting": waiting}}]});
+        let new = with_image("init:2", status);
+        let new = Pod::read_as(&new, AgentSide::Stable, Timestamp::UNIX_EPOCH).unwrap();
+        for (old_image, is_proof) in [("init:1", true), ("init:2", false)] {
+            let old = with_image(old_image, json!({}));
+            let old = Pod::read_as(&old, AgentSide::Stable, Timestamp::UNIX_EPOCH).unwrap();
+            assert_eq!(proves_fault(&new, &[&old]), is_proof, "{old_image}");
+        }
     }
 
     #[test]

@@ -7,7 +7,6 @@
 //! | have never run, for any other reason | never |
 
 use jiff::Timestamp;
-use serde_json::Value;
 
 use crate::input::context::AgentContext;
 use crate::input::pod::{Pod, PodState};
@@ -17,8 +16,8 @@ use crate::state::stability::Instability;
 use serin_api::duration::after;
 use serin_api::names::candidate_deployment;
 use serin_api::pods::has_broken_container;
-use serin_api::start_fault::{StartFault, is_refused_for_good};
-use serin_base::object::{Kind, ObjectKey, items};
+use serin_api::start_fault::{StartFault, image_of, is_refused_for_good};
+use serin_base::object::{Kind, ObjectKey};
 use serin_workload::AgentSide;
 
 /// A pod without a readiness probe is ready until its first crash. A container that ends within so
@@ -69,11 +68,7 @@ pub(crate) fn refused_deployment<'a>(agent: &AgentContext<'a>) -> Option<&'a str
 }
 
 fn has_new_image(agent: &AgentContext<'_>, container: &str) -> bool {
-    let image = |side| {
-        let spec: &Value = &agent.live_template(side)["spec"];
-        let mut containers = items(&spec["containers"]).chain(items(&spec["initContainers"]));
-        containers.find(|found| found["name"] == container)?["image"].as_str()
-    };
+    let image = |side| image_of(&agent.live_template(side)["spec"], container);
     // A webhook has injected a container that the template lacks.
     let Some(new) = image(AgentSide::Candidate) else { return false };
     // Only one of the versions may have the digest of a floating tag.
