@@ -28,7 +28,6 @@ Facts = dict[str, str]
 class Setup:
     old: Path
     new: Path
-    old_version: str
     old_source: Path
     # The directory with etcd, kube-apiserver, kube-controller-manager, helm and kustomize.
     tools: Path

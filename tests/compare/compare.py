@@ -64,7 +64,6 @@ def make_setup(arguments: argparse.Namespace) -> Setup:
     return Setup(
         old=arguments.old.resolve(),
         new=arguments.new.resolve(),
-        old_version=version_of(arguments.old),
         old_source=arguments.old_source.resolve(),
         tools=tools,
         work=work,
@@ -113,12 +112,12 @@ def report(outcome: Outcome, entries: list[intended.Entry], uses: Counter[str], 
 def main() -> int:
     arguments = parse_arguments()
     try:
-        entries = intended.load_entries(version_of(arguments.old))
+        entries = intended.load_entries()
     except intended.InvalidEntry as error:
         print(error, file=sys.stderr)
         return 2
     setup = make_setup(arguments)
-    print(f"comparing {setup.old_version} (-) with {version_of(setup.new)} (+), SEED={setup.seed}\n", flush=True)
+    print(f"comparing {version_of(setup.old)} (-) with {version_of(setup.new)} (+), SEED={setup.seed}\n", flush=True)
 
     uses: Counter[str] = Counter()
     table = [f"{'':20} {'inputs':>7} {'skipped':>8} {'intended':>9} {'unexplained':>12} {'seconds':>8}"]

@@ -8,8 +8,6 @@ from typing import Any
 from common import REPOSITORY, Change, Difference, load_yaml
 
 FILE = Path(__file__).with_name("intended.yaml")
-UPGRADE_NOTES = REPOSITORY / "docs/reference/upgrade-notes.md"
-# It has the upgrade steps from 0.7.0 on.
 CHANGELOG = REPOSITORY / "CHANGELOG.md"
 
 KINDS = ("response", "scenario", "example", "cluster", "upgrade")
@@ -23,7 +21,6 @@ class InvalidEntry(Exception):
 
 @dataclass(frozen=True)
 class Entry:
-    release: str
     why: str
     kind: str
     input: re.Pattern[str]
@@ -49,19 +46,18 @@ class Judgement:
     used: set[Entry]
 
 
-def load_entries(old_version: str) -> list[Entry]:
-    """Validates all entries, and returns those for the changes since a version."""
+def load_entries() -> list[Entry]:
+    """Reads and validates all entries."""
     entries = []
-    for release, listed in load_yaml(FILE).items():
-        for number, fields in enumerate(listed or [], start=1):
-            try:
-                entries.append(parse_entry(release, fields))
-            except (InvalidEntry, re.error) as error:
-                raise InvalidEntry(f"{FILE}: entry {number} of {release}: {error}") from error
-    return [entry for entry in entries if version_key(entry.release) >= version_key(old_version)]
+    for number, fields in enumerate(load_yaml(FILE) or [], start=1):
+        try:
+            entries.append(parse_entry(fields))
+        except (InvalidEntry, re.error) as error:
+            raise InvalidEntry(f"{FILE}: entry {number}: {error}") from error
+    return entries
 
 
-def parse_entry(release: str, fields: dict[str, Any]) -> Entry:
+def parse_entry(fields: dict[str, Any]) -> Entry:
     if missing := REQUIRED_FIELDS - fields.keys():
         raise InvalidEntry(f"required: {', '.join(sorted(missing))}")
     if unknown := fields.keys() - REQUIRED_FIELDS - OPTIONAL_FIELDS:
@@ -69,11 +65,10 @@ def parse_entry(release: str, fields: dict[str, Any]) -> Entry:
     if fields["kind"] not in KINDS:
         raise InvalidEntry(f"invalid kind; expected one of {', '.join(KINDS)}")
     if bool(fields.get("note")) == bool(fields.get("unnoticed")):
-        raise InvalidEntry("set either `note` to a quote of the upgrade notes, or `unnoticed` to why none is needed")
-    if "note" in fields and plain_text(fields["note"]) not in upgrade_notes_of(release):
-        raise InvalidEntry(f'"{fields["note"]}" not found among the upgrade steps from {release}')
+        raise InvalidEntry("set either `note` to a quote of the upgrade steps, or `unnoticed` to why none is needed")
+    if "note" in fields and plain_text(fields["note"]) not in upgrade_steps():
+        raise InvalidEntry(f'"{fields["note"]}" not found in the newest section of {CHANGELOG.name}')
     entry = Entry(
-        release=release,
         why=fields["why"],
         kind=fields["kind"],
         input=re.compile(fields.get("input", "")),
@@ -101,16 +96,11 @@ def judge(difference: Difference, entries: list[Entry]) -> Judgement:
     return judgement
 
 
-def upgrade_notes_of(release: str) -> str:
-    _, _, rest = UPGRADE_NOTES.read_text().partition(f"\n## From {release}\n")
-    section, _, _ = rest.partition("\n## ")
-    return plain_text(section or CHANGELOG.read_text())
+def upgrade_steps() -> str:
+    """The newest section of the changelog."""
+    return plain_text(CHANGELOG.read_text().split("\n## ")[1])
 
 
 def plain_text(markdown: str) -> str:
     """The text without link targets and line breaks."""
     return " ".join(re.sub(r"\[([^]]*)]\([^)]*\)", r"\1", markdown).split())
-
-
-def version_key(version: str) -> list[int]:
-    return [int(number) for number in re.findall(r"\d+", version)[:3]]
