@@ -1,5 +1,8 @@
-//! What a person can do after a rejection. `serin status` and the web page show the same steps.
+//! What a person can do about a rejection or a problem. `serin status` and the web page show the
+//! same steps.
 
+use super::health::known;
+use super::remedies::remedy;
 use super::status::AgentStatus;
 use serin_api::names::candidate_deployment;
 use serin_engine::PhaseName;
@@ -27,7 +30,18 @@ impl NextStep {
 
 impl AgentStatus {
     /// The usual step comes first.
-    pub fn steps_after_rejection(&self) -> Vec<NextStep> {
+    pub fn next_steps(&self) -> Vec<NextStep> {
+        let mut steps = self.steps_after_rejection();
+        let remedies = self.problems().filter_map(|problem| remedy(known(&problem.reason)?));
+        for step in remedies.map(NextStep::new) {
+            if !steps.contains(&step) {
+                steps.push(step);
+            }
+        }
+        steps
+    }
+
+    fn steps_after_rejection(&self) -> Vec<NextStep> {
         // In an outage, the message has the command that ends it.
         let is_open = self.phase == PhaseName::Idle && !self.has_outage();
         let Some(rejected) = self.current_rejection().filter(|_| is_open) else { return Vec::new() };

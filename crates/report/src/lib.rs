@@ -36,6 +36,7 @@ mod pods;
 pub mod preset;
 mod rejection;
 pub mod releases;
+mod remedies;
 mod shown;
 mod sources;
 mod start;

@@ -100,7 +100,7 @@ impl SourceStatus {
         let mut warnings = Vec::new();
         if let Some(failure) = fetch_failure {
             warnings.push(format!(
-                "source {name}: fetches have failed since {}: {}",
+                "source {name}: fetches have failed since {}: {}; run `serin doctor` in the controller's pod",
                 absolute(failure.since),
                 failure.message
             ));

@@ -164,7 +164,9 @@ impl SerinStates {
         if let Some(error) = &self.error {
             warnings.push(format!("cannot check whether Serin is running: {}", Chain(error)));
         } else if self.selected(selection).next().is_none() {
-            warnings.push("no running Serin found for these namespaces; changes in git may not be applied".to_owned());
+            let warning = "no running Serin found for these namespaces; changes in git may not be applied; \
+                           check your kubeconfig context, and the `namespaces` of the sources";
+            warnings.push(warning.to_owned());
         }
         warnings
     }
@@ -228,7 +230,7 @@ impl SerinState {
             let (namespace, at) = (&self.namespace, absolute(at));
             format!(
                 "Serin in namespace {namespace} has not been running since {at}, so changes in git are not applied \
-                 and no candidate is rolled back"
+                 and no candidate is rolled back; run `kubectl get pods -n {namespace}`"
             )
         });
         stopped.into_iter().chain(self.sources.sources.iter().flat_map(SourceStatus::warnings)).collect()

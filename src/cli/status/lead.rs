@@ -28,7 +28,7 @@ pub(super) fn lead(view: &AgentView, now: Timestamp) -> Vec<[String; 2]> {
         Some(at) => format!("{}: {}", moment(at, now), next.what),
         None => next.what.clone(),
     }));
-    next.extend(status.steps_after_rejection().into_iter().map(|step| match step.command {
+    next.extend(status.next_steps().into_iter().map(|step| match step.command {
         Some(command) => format!("{}: {command}", step.what),
         None => step.what,
     }));

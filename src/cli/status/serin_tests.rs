@@ -44,7 +44,7 @@ fn sources_that_do_not_work_are_reported_in_words() {
     assert_eq!(
         states.warnings(&all),
         [
-            "source agents: fetches have failed since 2026-01-02 16:21:00 UTC: authentication failed",
+            "source agents: fetches have failed since 2026-01-02 16:21:00 UTC: authentication failed; run `serin doctor` in the controller's pod",
             "source agents: clusters staging and dr also promote these manifests, so a promotion there skips the \
              steps here; set `decisions: false` for the source in all clusters but one",
             "source agents: not applied: packs.yaml:9:1: name is required",
@@ -52,14 +52,19 @@ fn sources_that_do_not_work_are_reported_in_words() {
         ]
     );
     let elsewhere = states.warnings(&Selection::parse(None, Some("bank")).unwrap());
-    assert_eq!(elsewhere, ["no running Serin found for these namespaces; changes in git may not be applied"]);
+    assert_eq!(
+        elsewhere,
+        [
+            "no running Serin found for these namespaces; changes in git may not be applied; check your kubeconfig context, and the `namespaces` of the sources"
+        ]
+    );
 }
 
 #[test]
 fn a_serin_that_does_not_run_is_reported() {
     let all = Selection::parse(None, None).unwrap();
     let calm = "version: 1\nsources: [{name: agents}]\n";
-    let stopped = "Serin in namespace serin has not been running since 2026-01-02 16:20:00 UTC, so changes in git are not applied and no candidate is rolled back";
+    let stopped = "Serin in namespace serin has not been running since 2026-01-02 16:20:00 UTC, so changes in git are not applied and no candidate is rolled back; run `kubectl get pods -n serin`";
     assert_eq!(state(calm, "pod", "2026-01-02T16:20:59Z").warnings(&all), Vec::<String>::new());
     assert_eq!(state(calm, "pod", "2026-01-02T16:21:01Z").warnings(&all), [stopped]);
     // The leader has released the Lease, as it does in an upgrade.

@@ -68,7 +68,7 @@ async fn status_shows_the_weight_that_available_pods_carry() {
     };
 
     let nothing = status(namespace.clone(), &[]).await;
-    let nobody = "warning: no running Serin found for these namespaces; changes in git may not be applied\n";
+    let nobody = "warning: no running Serin found for these namespaces; changes in git may not be applied; check your kubeconfig context, and the `namespaces` of the sources\n";
     let expected = format!("no agents found\n{nobody}");
     assert_eq!((nothing.code, nothing.stdout.as_str(), nothing.stderr), (0, "", expected));
 

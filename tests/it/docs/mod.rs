@@ -8,7 +8,6 @@ mod links;
 mod metrics;
 mod schemas;
 mod simulated_cluster;
-mod troubleshooting;
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -128,6 +128,15 @@ fn a_pod_that_waits_for_a_volume_is_held_and_degrades_the_agent_after_the_deadli
 }
 
 #[test]
+fn the_status_names_the_next_step_for_pods_that_fail() {
+    let (_, mut test) = app();
+    set_fault(&test, "deleted", &json!({"waits": "ErrImagePull"}));
+    test.release("brief", "kind", 900);
+    let lines = crate::advice::first_lines(&test.view(), test.clock.now());
+    assert_eq!(lines.matches("run `kubectl describe pod`").count(), 1, "{lines}");
+}
+
+#[test]
 fn an_image_of_stable_that_the_registry_has_deleted_is_no_evidence_against_a_prompt() {
     let (_, mut test) = app();
     set_fault(&test, "deleted", &json!({"waits": "ErrImagePull"}));

@@ -214,7 +214,7 @@ impl VerdictSearch {
             || page.contains("--accept") != lines.contains("--accept")
         {
             "the page differs from the status"
-        } else if view.status.steps_after_rejection().iter().any(|step| !page.contains(&step.what[1..])) {
+        } else if view.status.next_steps().iter().any(|step| !page.contains(&step.what[1..])) {
             "the page lacks a next step"
         } else if verdict.state == VerdictState::NotApplied && lines.contains("serin retry") {
             "the status offers a command for an older release"

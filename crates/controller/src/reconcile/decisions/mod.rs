@@ -235,7 +235,10 @@ impl PublishPass<'_> {
             }
             PublishOutcome::Refused { why } => {
                 event::decision::push_rejected(metrics, name, branch, &why);
-                let why = format!("{} rejected the push to {branch}: {why}", source.repository.address());
+                let why = format!(
+                    "{} rejected the push to {branch}: {why}; allow that push, or configure pull requests",
+                    source.repository.address()
+                );
                 source.outbox.set_state(decisions, &QueueState::Pending(why.clone()));
                 Ok(Pushed::Refused(why))
             }

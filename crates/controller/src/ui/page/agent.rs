@@ -224,13 +224,13 @@ impl<'a> AgentPage<'a> {
             can_publish.then(|| ("Roll out the prompts that are in DIRECTORY", serin("pack publish", "DIRECTORY"))),
         ];
         let with_branch = |command: String| if command.starts_with("serin ") { command + &flag } else { command };
-        let after_rejection = status.steps_after_rejection().into_iter().map(|step| NextStep {
+        let advised = status.next_steps().into_iter().map(|step| NextStep {
             what: step.what[..1].to_uppercase() + &step.what[1..],
             command: step.command.map(with_branch),
         });
         let others =
             all.into_iter().flatten().map(|(what, command)| NextStep { what: what.to_owned(), command: Some(command) });
-        after_rejection.chain(others).collect()
+        advised.chain(others).collect()
     }
 }
 
