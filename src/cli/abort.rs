@@ -25,8 +25,8 @@ use serin_report::status::AgentStatus;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
-  serin abort shop/bot
-  serin abort shop/bot --in-cluster
+  serin abort shop/bot --in-cluster   take the traffic from the candidate at once, even without git
+  serin abort shop/bot                do the same with a commit
   serin abort shop/bot --yes --message 'wrong prices in the answers'";
 
 /// Commits the removal of a candidate.

@@ -52,7 +52,7 @@ pub(crate) enum Command {
     /// Check an installation: cluster, permissions, git access and webhooks
     #[command(before_help = doctor::EXAMPLES, after_help = doctor::HELP)]
     Doctor(doctor::DoctorArgs),
-    /// Wait for the result of a commit: live, rolled back, refused or replaced
+    /// Wait until a commit is promoted, held for review, rejected or replaced
     #[command(before_help = wait::EXAMPLES, after_help = wait::HELP)]
     Wait(wait::WaitArgs),
     /// List agents, or show one agent with its steps, pods and decisions
@@ -64,22 +64,22 @@ pub(crate) enum Command {
     /// Serve a read-only web page of agents and rollouts on localhost
     #[command(before_help = ui::EXAMPLES)]
     Ui(ui::UiArgs),
-    /// Resume a paused rollout at its next step
+    /// Approve a release that is held for review, or end a pause
     #[command(before_help = resume::EXAMPLES, after_help = commit::HELP)]
     Resume(commit::CommitArgs),
     /// Promote the candidate immediately, skipping the remaining steps
     #[command(before_help = promote::EXAMPLES, after_help = commit::HELP)]
     Promote(promote::PromoteArgs),
-    /// Abort a rollout: return all traffic to the stable version, and remove the candidate
+    /// Reject the release in progress, and return all traffic to the stable version
     #[command(before_help = abort::EXAMPLES, after_help = commit::HELP)]
     Abort(abort::AbortArgs),
-    /// Retry the last candidate that was rolled back
+    /// Start the last rejected release again
     #[command(before_help = retry::EXAMPLES, after_help = commit::HELP)]
     Retry(retry::RetryArgs),
     /// Restore an app's files to those of an earlier release, in one commit
     #[command(before_help = rollback::EXAMPLES, after_help = rollback::HELP)]
     Rollback(rollback::RollbackArgs),
-    /// Suspend reconciliation of an agent, so that Serin does not undo kubectl changes
+    /// Keep Serin from undoing your kubectl changes, for example to NAME-stable
     #[command(before_help = suspend::EXAMPLES)]
     Suspend(suspend::SuspendArgs),
     /// Show which manual changes Serin will overwrite, and resume reconciliation

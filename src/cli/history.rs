@@ -22,7 +22,8 @@ Examples:
 
 pub(crate) const HELP: &str = "\
 TOKENS, LATENCY and SOURCES are means for one test case. TOOLS is the share of cases with a tool call.
-A * marks a figure that has at least doubled or halved, compared with stable in the same test.";
+A * marks a figure that has at least doubled or halved, compared with stable in the same test.
+To go back to a release, run serin rollback AGENT --to RELEASE.";
 
 const HEADERS: [&str; 9] = ["RELEASE", "TIME", "OUTCOME", "COMMITS", "TOKENS", "LATENCY", "SOURCES", "TOOLS", "CHANGE"];
 

@@ -14,6 +14,7 @@ use serin_report::RolloutStatus;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
+  serin resume shop/bot             approve the changes that serin status lists under \"review\"
   serin resume shop/bot --dry-run   show the commit and its effect on traffic
   serin promote shop/bot            skip all remaining steps";
 

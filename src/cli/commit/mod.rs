@@ -55,17 +55,17 @@ pub(crate) use cluster::{DecidingCluster, DuringFreeze, find_live_agent};
 pub(crate) use manifest::AgentManifest;
 
 pub(crate) const HELP: &str = "\
-Each command takes effect when Serin fetches its commit:
-  resume    ends a timed or indefinite pause, and starts the next step
+Each command commits to the agent's manifest, and takes effect when Serin fetches that commit:
+  resume    approves a held release, or ends a pause, and starts the next step
   promote   sends all traffic to the candidate, and skips the remaining steps
-  abort     sends all traffic to the stable version, and removes the candidate
-  retry     restarts a rolled-back candidate from the first step
+  abort     sends all traffic to the stable version; Serin then reverts the release in git
+  retry     undoes that revert, so that the release starts again from the first step
 
-By default, Serin fetches once a minute. To wait for the result, run serin wait.
+Your tool, such as Argo CD, Flux or Helm, has to deploy a revert or a retry. By default, Serin
+fetches once a minute. To wait for the result, run serin wait. To leave a release that is already
+promoted, run serin rollback.
 
-The commit changes the agent's manifest. A rollback also restores edited and deleted objects.
-For a followed Deployment, abort only annotates the manifest, and Serin commits the revert.
-After that revert, retry undoes it, as git revert would.
+If Serin applies the app itself, the commit of abort already restores the stable version.
 The command runs your git binary, so your git configuration, keys and hooks apply.";
 
 /// Flags of the commands.

@@ -55,15 +55,18 @@ Examples:
   git push && serin wait                   wait for the current commit
   serin wait shop/bot --commit 4f2a1c9     report one agent's result, even for a past rollout
   serin wait --since HEAD~3 --timeout 2h   wait for three commits in a pipeline
-  serin wait shop/bot --in-cluster         wait for the verdict on what is deployed now, as in a hook
+  serin wait shop/bot --in-cluster         wait for what is deployed now, as in a hook
   git push && serin wait shop/bot --in-cluster --commit HEAD";
 
 pub(crate) const HELP: &str = "\
+Run the command after your tool has started to deploy the commit. With plain Helm, first annotate
+the Deployment with serin.dev/revision=COMMIT.
+
 The command reads the status branches with your git binary, and does not need cluster access.
 With --in-cluster, it reads the cluster instead.
 
-Exit codes: 0 all changes are live, 1 a change was rolled back or refused, or its agent is degraded,
-5 a newer commit replaced a change before it went live, 6 timed out,
+Exit codes: 0 all changes are live, 1 a change was rejected, held for review or refused, or its
+agent is degraded, 5 a newer commit replaced a change before it went live, 6 timed out,
 7 Serin cannot know whether the commit is deployed";
 
 /// The time between two fetches. Most verdicts come within minutes, but a wait for a person can
