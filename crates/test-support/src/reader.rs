@@ -1,7 +1,8 @@
 //! Follows a page of the manual as a reader does.
 //!
 //! A `shell` block has commands. A `console` block has commands after `$`, and their output. A
-//! `yaml` block is a new file, and a `diff` block is an edit. Both name their file in the first line.
+//! `yaml` or `sh` block is a new file, and a `diff` block is an edit. These name their file in the
+//! first line.
 
 use std::fs::{self, File};
 use std::os::unix::fs::symlink;
@@ -72,7 +73,7 @@ impl Reader {
                     self.enter(line, shown);
                 }
             }
-            "yaml" => fs::write(self.file_of(block), block).unwrap(),
+            "yaml" | "sh" => fs::write(self.file_of(block), block).unwrap(),
             "diff" => self.edit(block),
             _ => panic!("cannot follow a block of {language:?}"),
         }

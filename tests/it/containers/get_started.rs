@@ -9,7 +9,7 @@ use serin_test_support::reader::Reader;
 
 #[tokio::test]
 #[ignore = "needs a node"]
-async fn the_tutorial_reverts_a_bad_prompt_and_promotes_a_good_one_with_the_output_that_it_shows() {
+async fn the_tutorial_promotes_holds_rejects_and_goes_back_with_the_output_that_it_shows() {
     let site = Installation::prepare("tutorial").await;
     // With a node port, the repository has the same URL for the reader and for Serin.
     let port = site.outside.home.kubectl(&[
@@ -28,7 +28,7 @@ async fn the_tutorial_reverts_a_bad_prompt_and_promotes_a_good_one_with_the_outp
     let home = reader.home.path();
     fs::create_dir(home.join(".kube")).unwrap();
     fs::copy(cluster::kubeconfig(), home.join(".kube/config")).unwrap();
-    for file in ["read-token", "write-token", "model-key"] {
+    for file in ["git-token", "model-key"] {
         fs::write(home.join(file), "secret").unwrap();
     }
     let mut page = fs::read_to_string(home.join("serin/docs/guides/tutorial.md")).unwrap();
@@ -44,6 +44,7 @@ async fn the_tutorial_reverts_a_bad_prompt_and_promotes_a_good_one_with_the_outp
     let page = page.replace("https://git.example.com/team/config.git", &repository);
     reader.follow(&page.replace("https://llm.example.com/v1", &site.outside.model_url()));
 
-    assert!(site.server_file("assistant/values.yaml").contains("Refunds take 5 days. Be brief."));
+    let values = site.server_file("assistant/values.yaml");
+    assert!(values.contains("Refunds take 5 days. Be polite.\nmodel:"), "{values}");
     assert_eq!(site.decisions().len(), 1);
 }

@@ -164,7 +164,7 @@ async fn rollout_undo_of_a_prompt_sticks_while_the_agent_is_suspended() {
     .await;
 
     site.outside.signal_git("STOP");
-    site.follow_runbook("A promoted version is bad", 0);
+    site.follow_runbook("A promoted version is bad", 1);
     site.until("the bad pod is gone", || async { site.list("pods").await.len() == 1 }).await;
     let (undone_at, pod) = (site.outside.now().await, site.list("pods").await[0]["metadata"]["uid"].take());
     let shown = site.follow_runbook("An agent is suspended", 0);

@@ -7,8 +7,8 @@ use super::{ROOT, files, find_all, page};
 
 const DIRECTORIES: [&str; 3] = ["guides/", "concepts/", "reference/"];
 
-/// A new user can read all guides in about an hour and a half.
-const MAX_WORDS_IN_GUIDES: usize = 20_000;
+/// A new user can read all guides in about an hour.
+const MAX_WORDS_IN_GUIDES: usize = 15_000;
 
 /// The lines outside of code blocks.
 fn prose(path: &Path) -> String {
@@ -50,18 +50,15 @@ fn current_pages(directory: &str) -> Vec<String> {
 }
 
 #[test]
-fn the_index_and_the_navigation_list_each_page() {
-    let lists = ["README.md", "SUMMARY.md"];
+fn the_navigation_lists_each_page() {
     let mut pages = current_pages("");
-    pages.retain(|name| !lists.contains(&name.as_str()));
+    pages.retain(|name| !["README.md", "SUMMARY.md"].contains(&name.as_str()));
     for name in pages {
         assert!(
             DIRECTORIES.iter().any(|directory| name.starts_with(directory)),
             "move {name} to one of {DIRECTORIES:?}"
         );
-        for list in lists {
-            assert!(page(list).contains(&format!("]({name})")), "add {name} to docs/{list}");
-        }
+        assert!(page("SUMMARY.md").contains(&format!("]({name})")), "add {name} to docs/SUMMARY.md");
     }
 }
 
