@@ -56,6 +56,7 @@ pub(super) fn with_each_record() -> Vec<Value> {
         "tokens": 9, "resultBytes": 9, "failed": ["pay"], "items": {"sources": 2}, "wording": {"language": "German", "isRefusal": true, "showsReasoning": true},
     });
     status["pods"]["releaseCheck"]["responses"]["0123"] = traits;
+    status["pods"]["releaseCheck"]["checkedReturn"] = 1.into();
 
     let mut measured = crate::conversations::with_confirmation()
         .live(Kind::AGENT_ROLLOUT, "agent")
@@ -87,8 +88,8 @@ pub(super) fn with_each_record() -> Vec<Value> {
     vec![status, measured, reverted]
 }
 
-/// A person has reverted the image that added a block, after another release.
-fn with_reverted_block() -> (AgentTest, CommitSha) {
+/// The image 1.6.0 has added a block, and is promoted.
+fn with_added_block() -> AgentTest {
     let test = installed();
     test.write("prod/smoke.yaml", &tests());
     let mut test = joined(test, "replicas: 2", STEPS);
@@ -101,6 +102,12 @@ fn with_reverted_block() -> (AgentTest, CommitSha) {
         )
     }));
     test.release("1.0.0", "1.6.0", 400);
+    test
+}
+
+/// A person has reverted that image, after another release.
+fn with_reverted_block() -> (AgentTest, CommitSha) {
+    let mut test = with_added_block();
     test.release("brief", "kind", 400);
     let revert = test.release("1.6.0", "1.0.0", 400);
     (test, revert)
@@ -111,6 +118,15 @@ fn what_a_reverted_release_had_added_is_no_loss() {
     let (test, revert) = with_reverted_block();
     assert_eq!(test.versions(), ["2 bot:1.0.0 kind", "none"], "{}", test.message());
     assert_eq!((test.repository.tip(&test.branch), test.started_rollouts()), (Some(revert), 3));
+}
+
+#[test]
+fn a_return_needs_no_review_for_differing_from_the_release_that_it_leaves() {
+    let mut test = with_added_block();
+    let back = test.release("1.6.0", "1.0.0", 120);
+    assert_eq!((test.versions(), test.started_rollouts()), (["2 bot:1.0.0 brief", "none"].map(str::to_owned), 1));
+    test.assert_result(&back, "Live(");
+    test.assert_status(Healthy, "");
 }
 
 fn find_field<'a>(value: &'a mut Value, name: &str) -> Option<&'a mut Value> {
@@ -128,6 +144,8 @@ fn a_lost_block_holds_a_release_and_reverts_nothing() {
     let (test, commit) = released(|topic| answer(topic, false));
     assert!(test.message().contains(&format!("held for review: smoke: {LOSS}")), "{}", test.message());
     assert_eq!((test.repository.tip(&test.branch), test.serving()), (Some(commit), [2, 0]));
+    let lines = crate::advice::first_lines(&test.view(), test.clock.now());
+    assert!(lines.contains("to approve the held release, run `serin resume`"), "{lines}");
     assert!(test.transcripts().contains("The ANT is an animal. <related>"));
     test.assert_only_transcripts_have("animal");
 }

@@ -116,6 +116,9 @@ pub struct CheckEvidence {
     /// Whether a version was taken back since the last pass.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) follows_rollback: bool,
+    /// The number of the last release that has returned to an earlier version, and was checked.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) checked_return: Option<u64>,
     /// Whether the last check with a result has failed.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) has_failed: bool,

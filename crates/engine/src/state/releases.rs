@@ -169,6 +169,14 @@ impl RolloutState {
         self.releases.iter().filter(|release| release.outcome.went_live())
     }
 
+    /// The number of the live release, if it has taken stable back to another version.
+    pub(crate) fn live_return(&self) -> Option<u64> {
+        let mut newest_first = self.live_releases().rev();
+        let live = newest_first.next()?;
+        let left = newest_first.next()?;
+        (live.outcome == ReleaseOutcome::Restored && !live.has_version_of(left)).then_some(live.number)
+    }
+
     /// The last release in which stable has run this `version`.
     pub fn earlier_run_of(&self, version: &Version, namespace: &str) -> Option<&Release> {
         self.live_releases().next()?;

@@ -11,6 +11,7 @@ use crate::rules::isolation::has_conversations;
 use crate::rules::measuring::{FoundTemplate, find_template};
 use crate::rules::outcome::Transition;
 use crate::state::check::{CheckCause, CheckOutcome, CheckRecord};
+use crate::state::recorded::RolloutState;
 use serin_api::Step;
 use serin_api::analysis::Metric;
 use serin_api::analysis::confirm::CaseFinding;
@@ -118,6 +119,7 @@ pub(super) fn attempt(agent: &AgentContext<'_>, cause: CheckCause, next: &mut Tr
         return None;
     }
 
+    let needs_review = !is_first_check_of_return(&next.state);
     let mut failing_cases = BTreeSet::new();
     let mut case_digests = BTreeSet::new();
     let mut responses = RememberedResponses::default();
@@ -125,7 +127,10 @@ pub(super) fn attempt(agent: &AgentContext<'_>, cause: CheckCause, next: &mut Tr
     match &tests {
         Ok(tests) => {
             for (metric, measurement) in ask(agent, tests, cause, &before, next)? {
-                let result = judge(cause, metric, measurement, before.attempts).max(changes(metric, measurement));
+                let mut result = judge(cause, metric, measurement, before.attempts);
+                if needs_review {
+                    result = result.max(changes(metric, measurement));
+                }
                 worst = worst.max(AttemptResult { result, error: measurement.error().filter(|it| it.is_of_app()) });
                 failing_cases.extend(measurement.details.failing_cases.iter().cloned());
                 case_digests.extend(measurement.details.case_digests.iter().cloned());
@@ -140,6 +145,13 @@ pub(super) fn attempt(agent: &AgentContext<'_>, cause: CheckCause, next: &mut Tr
     let record = next.state.pods.running.check_mut(cause)?;
     *record = CheckRecord { at: agent.now, ..with_attempt(cause, before, worst) };
     Some(CheckAttempt { cause, failing_cases, case_digests, responses, had_failed, has_ended: !record.is_open() })
+}
+
+/// The remembered responses are then those of the release that a person has left, often because of
+/// the very change that a review would report.
+fn is_first_check_of_return(state: &RolloutState) -> bool {
+    let checked = state.release_check().and_then(|check| check.evidence.checked_return);
+    state.live_return().is_some_and(|release| Some(release) != checked)
 }
 
 /// The measurement of each metric. `None`: some of them are still requested.

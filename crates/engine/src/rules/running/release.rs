@@ -131,6 +131,7 @@ pub(super) fn note_attempt(attempt: CheckAttempt, state: &mut RolloutState) {
             }
             note_pass(state, &mut check);
             check.evidence.known_failures = Some(attempt.failing_cases);
+            check.evidence.checked_return = state.live_return();
             // Otherwise the repair would be the next large change.
             if !matches!(check.test.result, CheckOutcome::Changed(_)) {
                 check.evidence.responses.update(&attempt.responses);
