@@ -22,7 +22,7 @@ Examples:
 
 pub(crate) const HELP: &str = "\
 TOKENS, LATENCY and SOURCES are means for one test case. TOOLS is the share of cases with a tool call.
-A * marks a figure that has at least doubled or halved, compared with stable in the same test.
+TOKENS counts input and output. A * marks a large change, compared with stable in the same test.
 To go back to a release, run serin rollback AGENT --to RELEASE.";
 
 const HEADERS: [&str; 9] = ["RELEASE", "TIME", "OUTCOME", "COMMITS", "TOKENS", "LATENCY", "SOURCES", "TOOLS", "CHANGE"];
@@ -81,7 +81,7 @@ impl HistoryArgs {
             HistoryFormat::Table => {
                 print_result(&render_table(HEADERS, &Vec::from_iter(releases.iter().map(cells))))?;
                 if releases.iter().any(|release| !release.large_changes.is_empty()) {
-                    print_note("* has at least doubled or halved, compared with stable in the same test");
+                    print_note("* marks a large change, compared with stable in the same test");
                 }
             }
         }

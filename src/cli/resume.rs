@@ -19,7 +19,6 @@ Examples:
   serin promote shop/bot            skip all remaining steps";
 
 const PROMOTE_HINT: &str = "to skip all remaining steps, run serin promote";
-
 const BACKGROUND_NOTE: &str = "the promotion waits until the background analysis passes";
 
 const COMPARISON_NOTE: &str = "if the background analysis compares with stable, the weight 100 waits for its result";
@@ -47,9 +46,7 @@ pub fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
         Some(_) if rollout.is_paused => {}
         Some(step) => {
             let message = format!("{key} is not paused: step {number} of {} is {step}", steps.len());
-            let is_analysis = matches!(step, Step::Analysis(_));
-            let hint =
-                if is_analysis { "serin status shows its result; to roll back, run serin abort" } else { PROMOTE_HINT };
+            let hint = "serin status shows what it waits for; to roll back, run serin abort";
             return Err(nothing_to_do(&message).hint(hint));
         }
         None => return Err(nothing_to_do(&format!("{key} is not paused: all steps are completed"))),

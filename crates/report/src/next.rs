@@ -5,6 +5,7 @@ use serde::Serialize;
 
 use serin_api::conditions::{ConditionType, Reason};
 use serin_api::duration::after;
+use serin_api::names::TRACKING_ANNOTATION;
 use serin_api::switches::emergency_abort;
 use serin_api::workload::Isolation;
 use serin_api::workload::progress_deadline;
@@ -68,7 +69,14 @@ pub(super) fn next_event(
         return event(None, "rollback, when Serin processes the abort annotation, unless the promotion has begun");
     }
     match (state.hold().map(|hold| hold.kind), &state.pods.timers.failure) {
-        (Some(HoldKind::Fault), _) => return event(None, "the release goes on by itself, when the fault has ended"),
+        (Some(HoldKind::Fault), _) => {
+            let what = "the release goes on by itself, when the fault has ended; \
+                        if the release is the cause, as with a mistyped name, push a fix";
+            return event(None, what);
+        }
+        (Some(HoldKind::Review), None) if agent.annotation(TRACKING_ANNOTATION).is_some() => {
+            return event(None, "to approve the held release, run `serin resume`; to reject it, run `serin abort`");
+        }
         (Some(HoldKind::Review), _) => return event(None, "a person decides, or a newer release replaces this one"),
         (None, Some(failure)) if failure.has_control() => {
             return event(None, "rollback, once a new pod of stable has passed");
@@ -108,7 +116,10 @@ pub(super) fn next_event(
         return rollback.or_else(|| goes_on(failures.end(AgentSide::Candidate, allowed)));
     }
     if are_pods_missing {
-        return if is_timed { at_deadline(pods.deadline(started_at, allowed), "are available") } else { goes_on(None) };
+        if !is_timed {
+            return event(None, "the rollout goes on, once the candidate's pods are available");
+        }
+        return at_deadline(pods.deadline(started_at, allowed), "are available");
     }
     if let Some(failure) = &state.pods.failures.candidate.instability {
         return goes_on(failure.end(AgentSide::Candidate, allowed));
