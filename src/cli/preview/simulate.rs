@@ -14,9 +14,10 @@ use crate::cli::preview::metric::PreviewedMetric;
 use serin_api::analysis::RolloutAnalysis;
 use serin_api::duration::after;
 use serin_api::preset::Preset;
+use serin_api::references::read_by_pods;
 use serin_api::version::FIELDS;
 use serin_api::version::content::with_content_of;
-use serin_api::workload::progress_deadline;
+use serin_api::workload::{as_agent, progress_deadline};
 use serin_api::{AgentRuntime, AnalysisStep, Pause, Rollout, Step, Version};
 use serin_base::ids::{AgentKey, CommitSha, TreePath, Weight};
 use serin_base::object::{Kind, Object, ObjectKey};
@@ -144,6 +145,7 @@ impl PlannedPush<'_> {
     /// Simulates what has happened before the push.
     pub(super) fn start(&self, speed: PodSpeed) -> PreviewRun<'_> {
         let mut run = PreviewRun::new(self, speed);
+        deploy(&run.simulation, &secrets_read_by(&self.rendered.before));
         deploy(&run.simulation, &self.rendered.before);
         let is_installed = self.proven_files().is_some_and(|proven| run.install(&proven));
         run.simulation.push_files("before", &FileTexts::new(), self.before);
@@ -278,6 +280,22 @@ fn deploy(simulation: &Simulation, objects: &[Arc<Object>]) {
         .iter()
         .filter(|it| !it.is_of(&Kind::AGENT_RUNTIME))
         .for_each(|object| drop(simulation.cluster.deploy(object)));
+}
+
+/// Stand-ins for the Secrets of the running pods, which are rarely among the rendered objects.
+/// Without them, a release that names another Secret would seem to have broken stable.
+fn secrets_read_by(objects: &[Arc<Object>]) -> Vec<Arc<Object>> {
+    let mut secrets = BTreeMap::<ObjectKey, Object>::new();
+    for deployment in objects.iter().filter(|object| object.is_of(&Kind::DEPLOYMENT)) {
+        let pods = as_agent(deployment);
+        for reference in read_by_pods(&pods, pods.namespace()).filter(|found| found.key.kind == Kind::SECRET) {
+            let secret = secrets.entry(reference.key.clone()).or_insert_with(|| Object::bare(&reference.key));
+            for key in reference.data_keys(&pods) {
+                secret.set(&["data", key], "");
+            }
+        }
+    }
+    secrets.into_values().map(Arc::new).collect()
 }
 
 /// When the pause in progress ends, if it has a duration.

@@ -340,6 +340,19 @@ fn a_preview_simulates_the_rendered_change_and_says_what_it_lacks() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn a_preview_keeps_the_pause_of_a_release_that_names_another_secret() {
+    let with_key = "env: [{ name: KEY, valueFrom: { secretKeyRef: { name: old-key, key: a } } }]\n          image:";
+    let stable = DEPLOYMENT.replace("replicas: 4", "replicas: 0").replace("image:", with_key);
+    let directory = repository(&[("a.yaml", &stable)]);
+    init(&directory, DEPLOYMENT);
+    preview_of(&directory, "a.yaml", &stable);
+    let compare = ["preview", "--config=.serin-values.yaml", "--rendered-before=a.yaml"];
+    let (code, text) = with_rendered(&directory, &compare, &stable.replace("old-key", "new-key"));
+    assert!(code == 0 && text.contains("4/5 pause"), "{text}");
+}
+
+#[test]
 fn the_example_agent_is_valid_with_the_example_values() {
     let directory = repository(&[
         ("serin/assistant.yaml", include_str!("../../../examples/follow/serin/assistant.yaml")),
