@@ -148,7 +148,8 @@ async fn poll_serin(server: ApiServer, selection: Selection, report: SharedRepor
     loop {
         tokio::time::sleep(FETCH_INTERVAL).await;
         let read = tokio::time::timeout(SLOW_REQUEST, SerinStates::read(&server, &selection)).await;
-        report.lock().is_unanswered = read.is_err();
+        // A request has its own timeout, which can end first.
+        report.lock().is_unanswered = read.as_ref().map_or(true, SerinStates::is_unanswered);
         read.iter().for_each(|serin| set_sources(&report, serin, &selection));
     }
 }

@@ -158,6 +158,11 @@ impl SerinStates {
             .or((knows_all && !is_watched).then_some(NOT_WATCHED))
     }
 
+    /// Whether the API server has not answered a request.
+    pub(crate) fn is_unanswered(&self) -> bool {
+        matches!(self.error, Some(ClusterError::Unavailable { .. }))
+    }
+
     /// What is wrong apart from the agents.
     pub(crate) fn warnings(&self, selection: &Selection) -> Vec<String> {
         let mut warnings: Vec<String> = self.selected(selection).flat_map(SerinState::warnings).collect();
