@@ -9,12 +9,14 @@ use std::pin::pin;
 use std::time::Duration;
 
 use futures::StreamExt as _;
+use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 use kube::api::{Api, Patch, PatchParams};
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::runtime::{WatchStreamExt as _, watcher};
 use serde_json::{Value, json};
+use serin_api::names::{CONTROL_PREFIX, VERSION_ANNOTATION};
 use serin_io::clock::{Clock as _, SystemClock};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
@@ -33,6 +35,8 @@ pub enum Behaviour {
     NeverReady,
     /// Its container crashes (`CrashLoopBackOff`).
     Crash,
+    /// Crashes, unless it is a control, which runs the stable version in the canary Deployment.
+    BrokenRelease,
     /// Becomes ready this long after the pod was created or the rule was set.
     ReadyAfter(Duration),
 }
@@ -93,6 +97,7 @@ struct KnownPod {
     pod: Pod,
     seen: Instant,
     written: Option<State>,
+    is_control: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -151,10 +156,24 @@ impl Pods {
         match self.known.get_mut(&key) {
             Some(known) if known.pod.uid() == pod.uid() => known.pod = pod,
             _ => {
-                self.known.insert(key.clone(), KnownPod { pod, seen: Instant::now(), written: None });
+                let is_control = self.is_control(&key).await;
+                self.known.insert(key.clone(), KnownPod { pod, seen: Instant::now(), written: None, is_control });
             }
         }
         self.write(&key).await;
+    }
+
+    /// Only its Deployment marks a control, so this needs a request.
+    async fn is_control(&self, (namespace, pod): &(String, String)) -> bool {
+        let matters = |rule: &Rule| rule.namespace == *namespace && rule.behaviour == Behaviour::BrokenRelease;
+        if !self.rules.iter().any(matters) {
+            return false;
+        }
+        // The name of a pod ends with the hash of its template, and a random suffix.
+        let name = pod.rsplitn(3, '-').last().unwrap_or(pod);
+        let deployment = Api::<Deployment>::namespaced(self.client.clone(), namespace).get(name).await;
+        let Ok(deployment) = deployment else { return false };
+        deployment.annotations().get(VERSION_ANNOTATION).is_some_and(|version| version.starts_with(CONTROL_PREFIX))
     }
 
     async fn write_all(&mut self) {
@@ -188,7 +207,8 @@ impl Pods {
         match behaviour {
             Behaviour::Ready => (State::Ready, None),
             Behaviour::NeverReady => (State::NotReady, None),
-            Behaviour::Crash => (State::Crashing, None),
+            Behaviour::BrokenRelease if known.is_control => (State::Ready, None),
+            Behaviour::Crash | Behaviour::BrokenRelease => (State::Crashing, None),
             Behaviour::ReadyAfter(time) if since + time <= Instant::now() => (State::Ready, None),
             Behaviour::ReadyAfter(time) => (State::NotReady, Some(since + time)),
         }

@@ -68,7 +68,7 @@ async fn an_edit_of_content_is_shown_aborted_tried_again_and_rolled_back() {
     assert_eq!(in_git(), old);
     site.until_stable("1.0.0", 2).await;
 
-    site.pods_are(CANDIDATE, Behaviour::Crash).await;
+    site.pods_are(CANDIDATE, Behaviour::BrokenRelease).await;
     command(&site, "retry").await;
     let retried = site.clone.head();
     assert_eq!(FILES.map(|path| site.clone.read(path)), new);

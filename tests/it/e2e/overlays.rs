@@ -45,7 +45,7 @@ async fn a_change_of_the_base_reaches_production_only_through_staging() {
     assert!(promoted_at(&prod).await.duration_since(promoted_at(&staging).await).as_secs() >= 3 + 2);
 
     // 2. A bad one is rolled back in staging.
-    staging.pods_are(CANDIDATE, Behaviour::Crash).await;
+    staging.pods_are(CANDIDATE, Behaviour::BrokenRelease).await;
     publish("Be rude.");
     let rollback = staging.until_decisions(1).await;
     assert_eq!(
