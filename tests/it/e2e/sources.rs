@@ -95,7 +95,10 @@ async fn sources_apply_only_what_is_granted_to_them_and_what_they_own() {
     assert_eq!(two.map(&two.a, "shared").await.unwrap(), ("a".into(), "a".into(), shared.clone()));
 
     // After its owner has deleted the manifest, the object stays with the owner.
-    std::fs::remove_file(two.a.clone.path("clusters/a/shared.yaml")).unwrap();
+    // Until Serin has read the history of a refused file, that file may contain the object too.
+    for file in ["clusters/a/shared.yaml", "clusters/a/not-granted.yaml"] {
+        std::fs::remove_file(two.a.clone.path(file)).unwrap();
+    }
     two.a.clone.push_file("clusters/a/other.yaml", &config_map(&here, "other", "a"), "without shared");
     two.a.announce();
     two.until_map(&two.a, "other", "a", "a").await;
