@@ -373,9 +373,11 @@ async fn the_mirror_keeps_only_the_last_commit_of_a_branch_that_is_not_followed(
     assert_eq!(view.contains(&theirs, shas.last().unwrap()).await, Ok(true));
     published(view.publish(&write(Some(theirs.clone()), "21")).await);
     assert_eq!(remote.log("status").len(), 23);
-    // The history is fetched when it is needed.
+    // Serin only reads the history of the followed branch, so fetching that leaves this one short.
+    view.fetch_history().await.unwrap();
     let first = remote.log("status").last().unwrap().sha.clone();
-    assert_eq!(view.contains(&theirs, &first).await, Ok(true));
+    assert_eq!(view.contains(&theirs, &first).await, Ok(false));
+    assert_eq!(view.contains(&tip, &remote.log("main").last().unwrap().sha).await, Ok(true));
     assert_eq!(view.snapshot(&tip, &TreePath::new("")).await.unwrap().files.len(), 1);
 }
 
