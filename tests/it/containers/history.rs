@@ -50,8 +50,11 @@ async fn the_history_shows_the_bad_release_and_a_rollback_needs_no_rollout() {
     let question = json!({"messages": [{"role": "user", "content": "hello"}]});
     let traffic = site.outside.keep_posting(&[question], Duration::from_millis(200)).await;
 
-    // 1. The bad release passes its test, and five more follow.
+    // 1. A person approves the bad release, and five more follow.
     release("Refunds take", &format!("{}Refunds take", PADDING.repeat(8)));
+    let held = serin_in(site.clone.directory(), &["wait", "--timeout=4m"]);
+    assert!(held.code == 1 && held.stdout.contains("held for review"), "{}{}", held.stdout, held.stderr);
+    serin(&["resume", &name, "--yes"]);
     serin(&["wait", "--timeout=4m"]);
     for days in 5..10 {
         release(&format!("{days} days"), &format!("{} days", days + 1));

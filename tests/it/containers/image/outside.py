@@ -246,6 +246,9 @@ class Handler(BaseHTTPRequestHandler):
         # `serin init` writes no test for an app that has one text for all messages.
         if rest.endswith("Change nothing."):
             question += " Nothing has changed."
+        # The review compares the tokens of a case only if it has an answer of its own.
+        if chat["model"] == "my-model":
+            question += f" You have asked about {rest}"
 
         def completion(field: str, content: str, finish_reason: str | None = None) -> Json:
             choice = {"index": 0, field: {"role": "assistant", "content": content}, "finish_reason": finish_reason}
