@@ -202,6 +202,8 @@ fn a_rollout_is_shown_with_its_steps_pods_and_times() {
     message     refused: no
                 step 3: pause 10m
     next        2026-01-02 10:15:00 UTC (in 2m30s): status Degraded, unless the candidate's pods are available
+                correct what the message names
+                in the pod of the controller, `serin doctor` finds missing permissions
     stable      1.0.0, 2/2 pods ready
     candidate   1.1.0, 1/2 pods ready
     weight      50% desired, 33% delivered
