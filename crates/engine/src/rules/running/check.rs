@@ -119,7 +119,7 @@ pub(super) fn attempt(agent: &AgentContext<'_>, cause: CheckCause, next: &mut Tr
         return None;
     }
 
-    let needs_review = !is_first_check_of_return(&next.state);
+    let needs_review = !is_explained_by_return(&next.state);
     let mut failing_cases = BTreeSet::new();
     let mut case_digests = BTreeSet::new();
     let mut responses = RememberedResponses::default();
@@ -147,11 +147,11 @@ pub(super) fn attempt(agent: &AgentContext<'_>, cause: CheckCause, next: &mut Tr
     Some(CheckAttempt { cause, failing_cases, case_digests, responses, had_failed, has_ended: !record.is_open() })
 }
 
-/// The remembered responses are then those of the release that a person has left, often because of
-/// the very change that a review would report.
-fn is_first_check_of_return(state: &RolloutState) -> bool {
-    let checked = state.release_check().and_then(|check| check.evidence.checked_return);
-    state.live_return().is_some_and(|release| Some(release) != checked)
+/// After a return, the remembered responses can be those of the release that a person has left,
+/// often because of that very change. Only a worker that changes later needs a review.
+fn is_explained_by_return(state: &RolloutState) -> bool {
+    let Some((release, check)) = state.live_return().zip(state.release_check()) else { return false };
+    check.evidence.checked_return != Some(release) || check.changed_siblings().is_empty()
 }
 
 /// The measurement of each metric. `None`: some of them are still requested.
